@@ -4,7 +4,6 @@
  * seeds a node that is gone or cannot read. Clients must finish their work all the same, if a majority and a
  * good copy remain. Only then does an operator repair the hardware, so that all replicas can become complete.
  */
-#include "base/level.h"
 #include "copies.h"
 #include "damage.h"
 #include "journal/scrub.h"
@@ -52,7 +51,7 @@ static bool memory_stops_publishers(struct sim *s, int node) {
     for (const struct hosted_partition *h = shard->partitions; h; h = h->hh.next)
         if (h->settings.durability == DURABILITY_NONE && h->record.leader == shard->self)
             return true;
-    return s->level < LEVEL_RESTRAINT || shard->budget.backlog_limit;
+    return shard->budget.backlog_limit;
 }
 
 static uint64_t failed_nodes(struct sim *s) {
@@ -72,12 +71,9 @@ static bool can_do_without(struct sim *s, uint64_t nodes) {
 }
 
 bool aftermath_allows_progress(struct sim *s) {
-    for (int node = 0; node < s->nodes_count; node++) {
-        if (s->level < LEVEL_RESILIENCE && lacks_room(s, node)) /* one full disk refuses all publishes */
-            return false;
+    for (int node = 0; node < s->nodes_count; node++)
         if (memory_stops_publishers(s, node))
             return false;
-    }
     return can_do_without(s, failed_nodes(s));
 }
 

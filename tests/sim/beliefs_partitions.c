@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Compares what a node's gateway and shards believe with the truth. */
-#include "base/level.h"
 #include "beliefs.h"
 #include "gateway/context/context.h"
 #include "gateway/gateway.h"
@@ -22,7 +21,7 @@ static bool any_gateway_serves(struct sim *s) {
 void compare_clients(struct inquiry *q) {
     struct sim *s = q->sim;
     const struct process *gateway = sim_gateway(s, q->node);
-    if (s->sites || !truth_runs(gateway) || gateway->level < LEVEL_RESTRAINT || !any_gateway_serves(s))
+    if (s->sites || !truth_runs(gateway) || !any_gateway_serves(s))
         return;
     for (const struct stream *st = s->streams; st; st = st->next) {
         bool is_open = st->end[0] && st->end[1] && !st->closed[0];

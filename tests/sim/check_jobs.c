@@ -2,7 +2,6 @@
 /* The invariants scheduled, unique and fresh, from the committed batches alone. */
 #include "base/body.h"
 #include "base/check.h"
-#include "base/level.h"
 #include "base/xalloc.h"
 #include "check.h"
 
@@ -74,7 +73,6 @@ void jobs_settings(struct job_log *l, const struct entry *e) {
     struct decoder d = decoder_of(e->body->data, e->body->size);
     struct mailbox_settings settings;
     CHECK(settings_decode(&d, &settings));
-    l->upgraded |= settings_level(&settings) == LEVEL_JOBS;
     l->dedup_window = settings.dedup_window;
 }
 

@@ -50,7 +50,6 @@ void session_break(struct session *c, usec_t notices);
 struct box {
     char name[SIM_NAME_BYTES];
     struct mailbox_settings settings;
-    struct mailbox_settings upgraded; /* jobs.c: what it gets once all nodes have the new release */
     usec_t ack_timeout_min; /* shortest ack timeout of its life, requested ones included */
     int first_partition;    /* id of its partition 0; 0: it does not exist */
     uint64_t id;
@@ -161,7 +160,6 @@ struct clients {
     bool has_dead_letter_box; /* box0 receives the dead letters of the others */
     bool routes_dead_letters; /* through an exchange, to the first ROUTED_TARGETS mailboxes */
     bool routes_missing;      /* its bindings have not reached all shards yet */
-    unsigned early_batches;   /* with attributes, before the cluster has their level */
     struct tenant *tenant;    /* NULL: none */
     struct late *late;        /* NULL: none */
     struct owner *owner;      /* NULL: none */

@@ -6,7 +6,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/level.h"
 #include "base/xalloc.h"
 #include "mailbox/dispatcher.h"
 #include "shard/process.h"

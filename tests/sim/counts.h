@@ -166,7 +166,6 @@
     X(late_requests)                                                                                         \
     X(vhost_limits)                                                                                          \
     X(vhosts_deleted)                                                                                        \
-    X(vhosts_emptied) /* deleted step by step, without records */                                            \
     X(owned_ended)                                                                                           \
     X(expired)                                                                                               \
     X(overflowed)                                                                                            \

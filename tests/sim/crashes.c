@@ -10,7 +10,6 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "base/level.h"
 #include "base/xalloc.h"
 #include "check.h"
 #include "shard/process.h"
@@ -36,7 +35,7 @@ struct sim_crashes {
     unsigned counts[PROCESSES_MAX], total;
     bool died_of_it[PROCESSES_MAX];
     uint64_t nodes;      /* a bit for each that has crashed */
-    bool may_quarantine; /* a crashed replica was the only one, or the cluster had an earlier level */
+    bool may_quarantine; /* a crashed replica was the only one */
     bool was_quarantined;
 };
 
@@ -120,7 +119,6 @@ static void crash(struct sim_crashes *c, struct process *p) {
     c->counts[p->id]++;
     c->died_of_it[p->id] = true;
     c->nodes |= (uint64_t)1 << p->node;
-    c->may_quarantine |= p->sim->level < LEVEL_RESTRAINT; /* check_blame may find no controller meanwhile */
     c->total++;
 }
 
@@ -158,7 +156,6 @@ static void check_blame(struct sim *s, const struct metadata *m, const struct me
     for (int i = 0; is_sole && i < s->nodes_count; i++)
         c->may_quarantine |=
             (c->nodes >> i & 1) && (!first || strcmp(first->info.name, s->nodes[i].name) == 0);
-    c->may_quarantine |= metadata_level(m) < LEVEL_RESTRAINT;
     if (!metadata_quarantined(p) || c->was_quarantined)
         return;
     c->was_quarantined = true;

@@ -3,25 +3,18 @@
 
 #include <string.h>
 
-#include "base/level.h"
 #include "check.h"
 #include "shard/process.h"
 
-enum { POLL_US = 50000, EARLY_BATCHES_MAX = 8 };
-
-enum {
-    AFTER_UPGRADE = SETTINGS_RETRY_BACKOFF | SETTINGS_DEDUP_WINDOW | SETTINGS_DEAD_LETTER_ON |
-                    SETTINGS_DEAD_LETTER_EXCHANGE
-};
+enum { POLL_US = 50000 };
 
 static const char exchange[] = "amq.fanout";
 
 void jobs_draw_clients(struct sim *s) {
     struct clients *c = s->clients;
-    if (s->swarm.theme != THEME_jobs || s->swarm.stays_mixed || !sim_chance(&s->work, 3000))
+    if (s->swarm.theme != THEME_jobs || !sim_chance(&s->work, 3000))
         return;
-    c->has_dead_letter_box = c->routes_dead_letters = true;
-    c->routes_missing = !s->swarm.older_level;
+    c->has_dead_letter_box = c->routes_dead_letters = c->routes_missing = true;
     c->boxes_count = ROUTED_TARGETS + 1;
     s->swarm.interval[FAULT_mailbox_delete] = 0; /* that would end a binding */
 }
@@ -52,9 +45,7 @@ void jobs_draw_box(struct sim *s, struct box *b) {
     b->message_ttl = sim_chance(&s->work, 4000);
     b->exact &= !b->message_ttl;
     b->delay_max = swarm_rate(s, 100 * USEC_MS, 4 * USEC_S);
-    if (s->swarm.stays_mixed)
-        return;
-    if (to->dispatch != DISPATCH_KEY && !s->swarm.older_level && sim_chance(&s->work, 6000))
+    if (to->dispatch != DISPATCH_KEY && sim_chance(&s->work, 6000))
         to->priorities = 2 + (uint32_t)rng_below(&s->work, 3);
     if (sim_chance(&s->work, 6000))
         to->dedup_window = sim_between(&s->work, 1, 3) * USEC_S;
@@ -69,13 +60,7 @@ void jobs_draw_box(struct sim *s, struct box *b) {
     }
     if ((to->dead_letter[0] || to->dead_letter_exchange[0]) && sim_chance(&s->work, 5000))
         to->dead_letter_on = DEAD_LETTER_ON_EXPIRED | DEAD_LETTER_ON_OVERFLOW;
-    if (!s->swarm.older_level) {
-        draw_ready_limit(s, b);
-    } else {
-        b->upgraded = *to;
-        settings_merge(to, &(struct mailbox_settings){0}, AFTER_UPGRADE);
-        s->swarm.interval[FAULT_mailbox_delete] = 0;
-    }
+    draw_ready_limit(s, b);
 }
 
 static bool shards_know_routes(const struct sim *s) {
@@ -90,42 +75,16 @@ static bool shards_know_routes(const struct sim *s) {
     return true;
 }
 
-/* The checker expects the new settings from when all partitions have them. True: they have. */
-static bool upgrade_box(struct sim *s, struct process *controller, struct box *b) {
-    struct command c = {.type = COMMAND_MAILBOX_UPDATE,
-                        .mailbox_update = {.fields = AFTER_UPGRADE, .settings = b->upgraded}};
-    bool applied = b->created;
-    for (uint32_t i = 0; applied && i < b->settings.partitions; i++)
-        applied = check_log(s, (uint64_t)b->first_partition + i)->jobs.upgraded;
-    name_copy(c.mailbox_update.name, b->name);
-    if (applied)
-        settings_merge(&b->settings, &b->upgraded, AFTER_UPGRADE);
-    else if (controller && s->level >= LEVEL_JOBS)
-        controller_request(controller, &c);
-    return applied;
-}
-
-/* With two releases, the mailboxes get their new settings as soon as the cluster allows them. */
-static void on_upgrade(struct sim *s, struct event *e) {
-    bool all = true;
-    for (int i = 0; s->swarm.older_level && i < s->clients->boxes_count; i++)
-        if (settings_level(&clients_box(s, i)->upgraded) == LEVEL_JOBS)
-            all &= upgrade_box(s, sim_leading_controller(s), clients_box(s, i));
-    if (!all)
-        sim_at(s, s->now + POLL_US, on_upgrade);
-}
-
-/* Publishers, or else the new settings, wait for this, so that every dead letter has all targets. */
+/* Publishers wait for this, so that every dead letter has all targets. */
 static void on_bind(struct sim *s, struct event *e) {
     struct process *p = sim_leading_controller(s);
-    if (p && s->level >= LEVEL_JOBS && shards_know_routes(s)) {
+    if (p && shards_know_routes(s)) {
         s->clients->routes_missing = false;
         sim_count(s, RARE_routed_dead_letters);
-        on_upgrade(s, e);
         return;
     }
     sim_at(s, s->now + POLL_US, on_bind);
-    for (int i = 0; p && s->level >= LEVEL_JOBS && i < ROUTED_TARGETS; i++) {
+    for (int i = 0; p && i < ROUTED_TARGETS; i++) {
         struct command c = {.type = COMMAND_EXCHANGE, .exchange = {.action = EXCHANGE_BIND}};
         name_copy(c.exchange.exchange, exchange);
         name_copy(c.exchange.binding.mailbox, clients_box(s, i)->name);
@@ -134,20 +93,16 @@ static void on_bind(struct sim *s, struct event *e) {
 }
 
 void jobs_start(struct sim *s) {
-    if (s->swarm.theme != THEME_jobs || s->swarm.stays_mixed)
+    if (s->swarm.theme != THEME_jobs)
         return;
-    if (s->clients->routes_dead_letters || s->swarm.older_level)
-        sim_at(s, s->now + POLL_US, s->clients->routes_dead_letters ? on_bind : on_upgrade);
-    if (!s->clients->routes_dead_letters && sim_chance(&s->work, 2000))
+    if (s->clients->routes_dead_letters)
+        sim_at(s, s->now + POLL_US, on_bind);
+    else if (sim_chance(&s->work, 2000))
         owner_start(s);
 }
 
-/* A few are sent before all nodes are upgraded: they must be refused. */
 enum job_kind jobs_draw_batch(struct sim *s) {
     if (s->swarm.theme != THEME_jobs)
-        return JOB_PLAIN;
-    if (s->level < LEVEL_JOBS &&
-        (!sim_chance(&s->work, 500) || s->clients->early_batches++ >= EARLY_BATCHES_MAX))
         return JOB_PLAIN;
     return sim_chance(&s->work, 5000) ? JOB_LATER : sim_chance(&s->work, 7500) ? JOB_NOW : JOB_PLAIN;
 }

@@ -18,7 +18,6 @@ struct job_log {                 /* of one partition */
     struct scheduled *scheduled; /* in the order of the log */
     size_t scheduled_count, scheduled_capacity;
     int64_t id_stamps[JOB_IDS]; /* when each was last stored */
-    bool upgraded;              /* a setting for job queues is committed */
     usec_t dedup_window;        /* as committed here; the metadata has a change earlier */
 };
 

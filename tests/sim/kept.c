@@ -25,7 +25,6 @@ struct confirmed { /* by one process for one partition */
 struct inherited { /* deliveries of earlier leaders, as known to the newest leader */
     uint64_t epoch, offset;
     usec_t until;             /* consumers may report until then, by the clock of the leader */
-    uint64_t without_holders; /* newest epoch whose log may not name the consumers of its deliveries */
 };
 
 struct kept {
@@ -241,15 +240,13 @@ void kept_install_started(struct process *p, uint64_t partition) {
 
 /* ---- deliveries of earlier leaders ---- */
 
-void kept_leader_active(struct process *p, uint64_t partition, uint64_t epoch, unsigned level) {
+void kept_leader_active(struct process *p, uint64_t partition, uint64_t epoch) {
     if (!is_checked(p, partition))
         return;
     struct inherited *i = &kept(p->sim)->inherited[partition];
     i->epoch = epoch;
     i->offset = check_log(p->sim, partition)->next_offset;
     i->until = process_now(p) + MAILBOX_LOST_GRACE_US;
-    if (level < LEVEL_PARTITIONS)
-        i->without_holders = epoch;
 }
 
 static bool lease_valid(const struct partition *at, const Mr__Attach *attach, const Mr__Held *held,
@@ -328,7 +325,7 @@ void kept_delivery(struct process *p, uint64_t partition, int subscription, uint
                 (unsigned long long)h->epoch);
         return;
     }
-    if (h->epoch > i->without_holders && !redelivered_before && still_held_by(p->sim, h, partition, offset))
+    if (h->epoch && !redelivered_before && still_held_by(p->sim, h, partition, offset))
         sim_violation(p->sim, "fenced",
                       "p%d: %s delivers offset %llu, which consumer %d holds since epoch %llu, without "
                       "waiting for its report",

@@ -21,8 +21,7 @@ void kept_truncated(struct process *p, uint64_t partition, uint64_t index);
 void kept_repaired(struct process *p, uint64_t partition);         /* as it reports */
 void kept_promise_restored(struct process *p, uint64_t partition); /* earlier promises no longer count */
 void kept_install_started(struct process *p, uint64_t partition);
-/* level: the cluster's release level, as known to the new leader. */
-void kept_leader_active(struct process *p, uint64_t partition, uint64_t epoch, unsigned level);
+void kept_leader_active(struct process *p, uint64_t partition, uint64_t epoch);
 /* An ATTACH was accepted: the reported messages of its consumer stay leased. */
 void kept_attached(struct process *p, const struct Mr__Attach *attach);
 void kept_delivery(struct process *p, uint64_t partition, int subscription, uint64_t offset, uint64_t epoch,

@@ -48,8 +48,7 @@ static uint64_t send_copy(struct late *o, uint64_t id, bool create, usec_t expir
 static void check_leases(struct sim *s, const struct late *o) {
     for (int i = 0; i < s->processes_count; i++) {
         const struct process *p = &s->processes[i];
-        /* a node may go back while the level is being committed; its release knows no leases */
-        if (!p->up || p->kind == PROCESS_CONTROLLER || p->level < LEVEL_SAFETY)
+        if (!p->up || p->kind == PROCESS_CONTROLLER)
             continue;
         bool shard = p->kind == PROCESS_SHARD;
         usec_t until = shard ? p->shard->shard.contact.until : 0;
@@ -113,8 +112,7 @@ static void on_tick(struct sim *s, struct event *e) {
     session_tick(&o->session);
     if (!o->calling && o->id)
         check_metadata(s, o);
-    if (!o->session.open || o->request || s->now < o->next_at || (!o->calling && s->faults_over) ||
-        s->level < LEVEL_SAFETY || link_level(o->session.link) < LEVEL_SAFETY)
+    if (!o->session.open || o->request || s->now < o->next_at || (!o->calling && s->faults_over))
         return;
     if (!o->calling) {
         o->calling = true;

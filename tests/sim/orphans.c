@@ -77,11 +77,6 @@ static void check_link(struct sim *s, struct stream *st, int side) {
     usec_t silence = MIN(awake_since(p, st->excused[side]), process_now(p) - link_heard(link));
     if (silence <= link_deadline(p, peer, link) + SLACK_US)
         return;
-    /* A link with an earlier release may wait for TCP's timeout. Here, that timeout comes early. */
-    if (peer && link_level(link) && link_level(link) < LEVEL_RESILIENCE) {
-        stream_reset(st);
-        return;
-    }
     sim_violation(s, "released", "%s keeps its link %s %s, which has been silent for %lld ms", p->name,
                   side ? "from" : "to", peer ? peer->name : "a client", (long long)(silence / USEC_MS));
 }

@@ -79,7 +79,7 @@ static void leave(struct sim *s, struct owner *o) {
 /* Prefers a run that has just begun, which the controllers do not know yet. False: the owner waits for one.
  */
 static bool choose_run(struct sim *s, struct owner *o, const struct metadata *m) {
-    if (o->run.node || s->seed % 2 || s->swarm.older_level)
+    if (o->run.node || s->seed % 2)
         return true;
     for (int i = 0; i < s->nodes_count; i++) {
         const struct metadata_node *n = metadata_node_named(m, s->nodes[i].name);

@@ -100,7 +100,7 @@ void partial_memory_full(struct sim *s) {
     enum { SHARE_SEEDS = 3, SPARE_BYTES = 256 }; /* in every third seed, only the host's share is full */
     struct process *p = sim_shard(s, some_node(s), 0);
     partial_fill_memory(p);
-    if (!p->up || s->seed % SHARE_SEEDS != 1 || s->level < LEVEL_RESILIENCE)
+    if (!p->up || s->seed % SHARE_SEEDS != 1)
         return;
     struct shard *shard = &p->shard->shard;
     shard->budget.backlog_limit = budget_node_backlog(&shard->budget) + SPARE_BYTES;

@@ -9,7 +9,6 @@
 
 #include "base/body.h"
 #include "base/check.h"
-#include "base/level.h"
 #include "base/xalloc.h"
 #include "check.h"
 #include "crashes.h"

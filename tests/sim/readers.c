@@ -5,7 +5,6 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "base/level.h"
 #include "base/xalloc.h"
 #include "check.h"
 #include "mailbox/ledger.h"
@@ -31,7 +30,7 @@ void sim_readers_draw_box(struct sim *s, struct box *b) {
     stream.stream = stream.no_default = true;
     stream.partitions = 1;
     /* The checks of the others expect the subscription "default", or messages that expire. */
-    bool may_stream = !s->sites && !s->swarm.older_level && !b->is_dead_letter_box && !b->message_ttl;
+    bool may_stream = !s->sites && !b->is_dead_letter_box && !b->message_ttl;
     if (may_stream && sim_chance(&dice, 7000) && settings_check(&stream, &detail) == ERR_OK) {
         b->settings = stream;
         strcpy(b->subscriptions[0], "main");
@@ -45,9 +44,8 @@ void sim_readers_draw_box(struct sim *s, struct box *b) {
         b->settings.retain_time = 3600 * USEC_S;
 }
 
-static bool is_readable(const struct sim *s, const struct box *b) {
-    return b->created && settings_retain(&b->settings) && b->settings.durability != DURABILITY_NONE &&
-           (!s->swarm.older_level || s->level >= LEVEL_TENANTS);
+static bool is_readable(const struct box *b) {
+    return b->created && settings_retain(&b->settings) && b->settings.durability != DURABILITY_NONE;
 }
 
 static void start_anew(struct sim *s, struct sim_reader *r) {
@@ -221,7 +219,7 @@ static void on_tick(struct sim *s, struct event *e) {
     sim_at(s, s->now + TICK_US, on_tick)->a = e->a;
     if (r->session.link || s->now >= r->act_at)
         session_tick(&r->session);
-    if (restarts || !is_readable(s, b) || (r->mailbox && r->mailbox != b->id)) {
+    if (restarts || !is_readable(b) || (r->mailbox && r->mailbox != b->id)) {
         start_anew(s, r);
     } else if (at_old_site || (!s->faults_over && sim_chance(dice, MOVES_OF_10000))) {
         session_break(&r->session, sim_between(dice, 0, USEC_S));
@@ -256,7 +254,7 @@ bool sim_readers_done(struct sim *s, char *reason, size_t size) {
     for (int i = 0; s->readers && i < SIM_READERS; i++) {
         const struct sim_reader *r = &s->readers->all[i];
         const struct box *b = clients_box(s, r->box);
-        for (uint32_t k = 0; is_readable(s, b) && k < b->settings.partitions; k++) {
+        for (uint32_t k = 0; is_readable(b) && k < b->settings.partitions; k++) {
             const struct partition *led =
                 r->subscribed ? checker_leading_copy(s, r->first_partition + k) : NULL;
             if (led && first_stored_from(led, r->lanes[k].position) == UINT64_MAX)

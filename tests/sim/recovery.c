@@ -33,14 +33,6 @@ static void request(struct sim *s, uint64_t partition, const struct process *fro
          .mailbox_recover = NEW(mailbox_recover, .name = name, .node = s->nodes[from->node].name));
 }
 
-/* Shards of older releases do not describe their copies, so no command can choose the best. */
-static bool can_compare_copies(const struct sim *s) {
-    for (int node = 0; node < s->nodes_count; node++)
-        if (s->nodes[node].level < LEVEL_TENANTS)
-            return false;
-    return true;
-}
-
 bool recovery_attempt(struct sim *s) {
     inventory_update_all(s);
     for (uint64_t id = 1; id <= s->partitions_max; id++) {
@@ -50,8 +42,6 @@ bool recovery_attempt(struct sim *s) {
             continue;
         sim_trace(s, "p%d needs an operator: remains %d", (int)id, (int)remains);
         if (remains == REMAINS_NO_LOG)
-            return false;
-        if (remains == REMAINS_NO_MAJORITY && !can_compare_copies(s))
             return false;
         /* The command itself must refuse a worse copy. */
         const struct replica_set *set = l->record.activating ? &l->record.previous : &l->record.current;

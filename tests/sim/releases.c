@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * Two releases side by side. Some nodes, or all, start with an older release level (base/level.h). While
+ * Two releases side by side. Some nodes, or all, start with the last release (base/level.h). While
  * faults are injected, nodes are upgraded one by one, and some are downgraded. As in supervisor/upgrade.c,
  * shards are replaced first and the controller last; each hands over its partitions first. Many seeds end
  * with all nodes upgraded, others with both releases, and in some all nodes go back during the trial.
@@ -40,7 +40,7 @@ void releases_draw(struct sim *s) {
     s->releases.state = s->seed ^ 0xA24BAED4963EE407u;
     if (w->theme > THEME_big || !(sim_chance(&s->releases, MIXED_OF_10000) || forced))
         return;
-    w->older_level = LEVEL_OLDEST + (uint32_t)rng_below(&s->releases, RELEASE_LEVEL - LEVEL_OLDEST);
+    w->older_level = LEVEL_OLDEST;
     w->stays_mixed = sim_chance(&s->releases, STAY_OF_10000);
     w->interval[FAULT_upgrade] =
         sim_between(&s->releases, w->faults_duration / 16, w->faults_duration / s->nodes_count);
@@ -219,7 +219,6 @@ static void on_level_committed(struct process *p, uint32_t level) {
     if (s->swarm.all_go_back && level > s->swarm.older_level)
         sim_violation(s, "agreement", "%s commits release level %u during the trial", p->name, level);
     s->level = level;
-    s->had_older_level |= level < RELEASE_LEVEL;
     sim_trace(s, "the cluster has release level %u", level);
     if (s->swarm.older_level && s->faults_started)
         sim_count(s, RARE_level_raised);

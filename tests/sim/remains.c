@@ -5,7 +5,6 @@
  */
 #include <sys/param.h>
 
-#include "base/level.h"
 #include "check.h"
 #include "damage.h"
 #include "sites.h"
@@ -122,31 +121,6 @@ static bool has_whole_replica(const struct survivors *v) {
     return false;
 }
 
-/* A leader that finds another tail sends the follower that tail's whole epoch again. If the leader cannot
- * fetch its holes, that follower never catches up, and so never has the newest log. */
-static bool is_stranded(const struct survivors *v, struct process *p) {
-    uint64_t last = inventory_of(p, v->partition)->last;
-    const struct stored_entry *tail = inventory_entry(p, v->partition, last);
-    for (uint32_t i = 0; tail && i < v->count; i++) {
-        struct process *other = v->members[i];
-        const struct stored_entry *newest =
-            inventory_entry(other, v->partition, inventory_of(other, v->partition)->last);
-        if (!newest || newest->at.epoch <= tail->at.epoch || !has_bad_bytes(v, other))
-            continue;
-        const struct stored_entry *beside = inventory_entry(other, v->partition, last);
-        if (!beside || beside->at.epoch != tail->at.epoch)
-            return true;
-    }
-    return false;
-}
-
-static bool has_whole_successor(const struct survivors *v) {
-    for (uint32_t i = 0; i < v->count; i++)
-        if (is_whole(v, v->members[i]) && !is_stranded(v, v->members[i]))
-            return true;
-    return false;
-}
-
 /* After a power loss, a replica with durability written counts only when all members are there. */
 static uint32_t count_votes(const struct survivors *v, const struct replica_set *set) {
     uint32_t votes = 0;
@@ -174,17 +148,12 @@ static enum remains remains_of_entries(struct sim *s, const struct survivors *v)
 static enum remains remains_in_set(struct sim *s, uint64_t partition, const struct replica_set *set,
                                    const struct supposed *fault) {
     struct survivors v = survivors_of(s, partition, set, fault);
-    uint32_t majority = set->count / 2 + 1, flawed = 0;
-    for (uint32_t i = 0; i < v.count; i++) {
+    uint32_t majority = set->count / 2 + 1;
+    for (uint32_t i = 0; i < v.count; i++)
         if (has_destroyed_tail(&v, v.members[i], majority))
             return REMAINS_NO_LOG;
-        flawed += has_bad_bytes(&v, v.members[i]);
-    }
     if (count_votes(&v, set) < majority)
         return has_whole_replica(&v) ? REMAINS_NO_MAJORITY : REMAINS_NO_LOG;
-    bool fetches_bodies = s->level >= LEVEL_RESTRAINT;
-    if (flawed && !fetches_bodies && !has_whole_successor(&v))
-        return REMAINS_NO_LOG;
     return remains_of_entries(s, &v);
 }
 

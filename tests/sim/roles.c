@@ -10,7 +10,6 @@
 #include <string.h>
 
 #include "base/check.h"
-#include "base/level.h"
 #include "base/log.h"
 #include "config/memory.h"
 #include "base/xalloc.h"

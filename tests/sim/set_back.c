@@ -91,7 +91,7 @@ static void on_poll(struct sim *s, struct event *e) {
 }
 
 void set_back_disks(struct sim *s) {
-    if (s->disks_copied || s->swarm.older_level)
+    if (s->disks_copied)
         return;
     s->disks_copied = true;
     int node = (int)rng_below(&s->rng, (uint64_t)s->nodes_count);

@@ -106,7 +106,7 @@ static size_t on_led(void *host, struct partition *at, uint64_t epoch, uint64_t 
     struct process *p = process_at(host);
     checker_active(p, at->id, epoch, replica_applied(at->replica));
     size_t count = partition_host->led(host, at, epoch, gateways, max);
-    kept_leader_active(p, at->id, epoch, ((struct shard *)host)->cluster_level);
+    kept_leader_active(p, at->id, epoch);
     return count;
 }
 
@@ -206,8 +206,6 @@ void disk_statistics(struct shard_process *shard) {
     journal_statistics(p->journal, &now);
     for (; p->reclaimed < now.reclaimed; p->reclaimed++)
         sim_count(p->sim, RARE_reclaimed_segments);
-    if (now.shared_writes && p->sim->swarm.older_level && p->sim->level < LEVEL_RESILIENCE)
-        sim_violation(p->sim, "agreement", "%s shares bodies on disk at release level %u", p->name, p->sim->level);
     for (; p->shared_writes < now.shared_writes; p->shared_writes++)
         sim_count(p->sim, RARE_shared_written);
     for (; p->shared_moves < now.shared_moves; p->shared_moves++)

@@ -283,7 +283,6 @@ struct sim {
     struct rng releases;
     struct rng story; /* for the episodes of the theme `sites`, so that they outlast changes of the broker */
     uint32_t level;       /* committed by the metadata group */
-    bool had_older_level; /* it was lower than RELEASE_LEVEL at some time */
     usec_t now;
     bool tracing;
     bool faults_started; /* the cluster has formed; faults may start */

@@ -33,7 +33,7 @@ enum call {
 };
 
 struct model {
-    enum { ABSENT, PRESENT, EITHER } host; /* without records, a host may end with its contents */
+    enum { ABSENT, PRESENT } host;
     bool limited;
     unsigned limit;         /* of queues; that of bindings is half of it */
     unsigned queues, bound; /* a bit for each */
@@ -46,7 +46,6 @@ struct tenant {
     struct model model;
     enum call call;
     unsigned number;      /* of the call's queue; or its limit or length */
-    bool had_records;     /* when the call began */
     bool repeated;        /* an earlier copy or step of the call may have been applied */
     unsigned partitions;  /* ids that it has used up */
     uint64_t id, request; /* request 0: no copy waits for its reply */
@@ -135,7 +134,7 @@ static bool is_possible(const struct tenant *t, enum call call) {
         return t->partitions < SIM_TENANT_PARTITIONS;
     if (call == SET_POLICY || call == DELETE_POLICY)
         return call == SET_POLICY || t->model.length;
-    return link_level(t->session.link) >= LEVEL_TENANTS && (call == CREATE_HOST || t->model.host == PRESENT);
+    return call == CREATE_HOST || t->model.host == PRESENT;
 }
 
 static bool exceeds_limit(const struct tenant *t) {
@@ -148,13 +147,12 @@ static bool exceeds_limit(const struct tenant *t) {
 static void note_success(struct tenant *t) {
     struct model *m = &t->model;
     unsigned bit = 1u << t->number;
-    bool removes = t->call == DELETE_QUEUE || t->call == DELETE_POLICY;
-    m->host = removes && !t->had_records ? EITHER : PRESENT;
+    m->host = PRESENT;
     if (t->call == LIMIT_HOST) {
         m->limited = true;
         m->limit = t->number;
     } else if (t->call == DELETE_HOST) {
-        sim_count(t->session.sim, t->had_records ? RARE_vhosts_deleted : RARE_vhosts_emptied);
+        sim_count(t->session.sim, RARE_vhosts_deleted);
         *m = (struct model){ABSENT};
     } else if (t->call == DECLARE) {
         t->partitions += !(m->queues & bit);
@@ -184,10 +182,7 @@ static const char *difference(const struct model *model, const struct metadata *
     if (metadata_vhost_queues(m, PREFIX) != count_of(model->queues) ||
         metadata_vhost_bindings(m, PREFIX) != count_of(model->bound))
         return "the usage";
-    bool has_records = metadata_level(m) >= LEVEL_TENANTS;
-    if ((has_records || model->host == ABSENT) && exchanges_find(metadata_exchanges(m), PREFIX VHOST_MARKER))
-        return "the marker";
-    if (has_records && model->host == (v ? ABSENT : PRESENT))
+    if (model->host == (v ? ABSENT : PRESENT))
         return "the record";
     return v && v->limits[VHOST_QUEUES] != (model->limited ? model->limit : VHOST_UNLIMITED) ? "the limit"
                                                                                              : NULL;
@@ -221,13 +216,12 @@ static void on_frame(struct session *c, const struct frame *frame) {
         return;
     }
     bool done_before = t->call == DELETE_HOST && t->repeated && m->code == ERR_NOT_FOUND;
-    bool too_early = t->call == LIMIT_HOST && !t->had_records && m->code == ERR_VERSION;
-    if (!done_before && !too_early && m->code != (exceeds_limit(t) ? ERR_LIMIT : ERR_OK))
+    if (!done_before && m->code != (exceeds_limit(t) ? ERR_LIMIT : ERR_OK))
         sim_violation(s, "tenant", "call %d has the wrong result %s: %s", t->call, err_name((int)m->code),
                       m->text);
     if (m->code == ERR_LIMIT)
         sim_count(s, RARE_vhost_limits);
-    else if (!too_early)
+    else
         note_success(t);
     t->call = NO_CALL;
     t->next_at = s->now + sim_between(&t->rng, 0, PAUSE_US_MAX);
@@ -253,7 +247,6 @@ static void draw_call(struct sim *s, struct tenant *t) {
     t->number = (unsigned)rng_below(&t->rng, QUEUES);
     t->call = is_possible(t, call) ? call : NO_CALL;
     t->id = rng_next(&t->rng) | 1;
-    t->had_records = s->level >= LEVEL_TENANTS;
     t->repeated = false;
 }
 
@@ -274,7 +267,7 @@ static void on_tick(struct sim *s, struct event *e) {
 void tenant_start(struct sim *s) {
     struct rng rng = {s->seed ^ 0x74656E616E74u};
     bool scripted = s->swarm.theme > THEME_big;
-    if (scripted || (!s->swarm.older_level && !sim_chance(&rng, SEEDS_OF_10000)))
+    if (scripted || !sim_chance(&rng, SEEDS_OF_10000))
         return;
     struct tenant *t = s->clients->tenant = xcalloc(1, sizeof *t);
     t->rng = rng;

@@ -2,7 +2,6 @@
 #include "watch.h"
 
 #include "base/check.h"
-#include "base/level.h"
 #include "kept.h"
 #include "readers.h"
 #include "scripts.h"
@@ -189,11 +188,6 @@ void watch_before_receive(struct process *at, const struct frame *frame) {
         mr__restore_promise__free_unpacked(m, NULL);
     } else if (frame->type == FRAME_INTRODUCE) {
         count_new_member(at, frame);
-    } else if (frame->type == FRAME_CHUNK) {
-        Mr__Chunk *m = mr__chunk__unpack(NULL, frame->header_size, frame->header);
-        if (m->offer && at->level < LEVEL_RESILIENCE)
-            sim_violation(at->sim, "agreement", "%s gets a listed snapshot, which it cannot read", at->name);
-        mr__chunk__free_unpacked(m, NULL);
     }
 }
 

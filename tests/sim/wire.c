@@ -13,7 +13,6 @@
 
 #include "base/body.h"
 #include "base/check.h"
-#include "base/level.h"
 #include "base/shared.h"
 #include "base/xalloc.h"
 #include "loops.h"
@@ -255,7 +254,7 @@ static int other_process(const struct link *link) {
 
 uint32_t link_share(struct link *link, struct body *shared) {
     struct link *peer = link->stream ? link->stream->end[!link->side] : NULL;
-    if (!peer || link->level < LEVEL_RESILIENCE)
+    if (!peer)
         return 0;
     if (peer->shared_count && peer->shared[peer->shared_count - 1] == shared)
         return (uint32_t)peer->shared_count;
@@ -272,7 +271,7 @@ struct body *link_shared(struct link *link, uint32_t slot) {
 /* A publish stays joined, as on a real link. */
 static void keep_form(const struct link *link, struct packet *p, const struct body *sent) {
     bool is_publish = p->type == FRAME_PUBLISH || p->type == FRAME_SHARD_PUBLISH;
-    if (!is_publish || !body_tail(sent) || link->level < LEVEL_RESILIENCE)
+    if (!is_publish || !body_tail(sent))
         return;
     body_drop(p->body);
     p->body = body_join(body_head(sent), body_tail(sent));
