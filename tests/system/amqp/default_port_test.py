@@ -132,9 +132,6 @@ class From04(Service):
         self.release.build()
         self.install(self.release.mailroomd)
 
-    def upgrade_in_place(self):
-        self.node.cli('node upgrade n1 --binary', harness.MAILROOMD)
-
     def upgrade_stopped(self, uptime_s):
         self.node.stop()
         offset = uptime_s - int(time.clock_gettime(time.CLOCK_BOOTTIME))
@@ -142,23 +139,6 @@ class From04(Service):
         if harness.run([*self.node.prefix, 'true'], check=False).returncode:
             self.skipTest('time namespaces cannot be made here')
         self.node.program = harness.MAILROOMD
-
-    def test_in_place_with_amqp_and_back(self):
-        self.boot()
-        self.node.cli('mailbox create q')
-        self.node.cli('publish q kept')
-        self.upgrade_in_place()
-        self.expect_amqp()
-        self.assertEqual(self.decision.read_text(), 'on\n')
-        self.boot(self.release.mailroomd)
-        self.assertEqual(self.node.consume('q', 1)[0]['body'], 'kept')
-
-    def test_in_place_while_the_other_broker_is_down(self):
-        with other_broker():
-            self.boot()
-        self.upgrade_in_place()
-        self.boot(harness.MAILROOMD)
-        self.expect_free_port()
 
     def test_stopped_with_amqp(self):
         self.boot()

@@ -8,11 +8,10 @@ import pika
 from proton import symbol
 
 import harness
-import earlier
 from harness import until
 from logins import definitions, hashed, login
 from proton_client import Client, Option
-from trials import FINISH, http, run_as
+from trials import http
 
 PSEUDO_QUEUE = 'amq.rabbitmq.reply-to'
 OWN, RABBITMQ = 'amq.gen.reply-to.', 'amq.rabbitmq.reply-to.'
@@ -149,19 +148,6 @@ class OwnPrefix(Case):
 class RabbitmqPrefix(OwnPrefix):
     shared = dict(count=2, config={'amqp': {'rabbitmq_reply_to': True, 'convert_messages': True}})
     prefix = RABBITMQ
-
-
-class Upgrade(Case):
-    def test_the_key_waits_until_all_nodes_accept_the_prefix(self):
-        earlier.V0_6.build()
-        self.cluster = self.start(1, program=earlier.V0_6.mailroomd)
-        self.cluster['n1'].configure({'amqp': {'rabbitmq_reply_to': True}})
-        run_as(self.cluster['n1'], harness.MAILROOMD)
-        self.connect()
-        self.assertTrue(self.address().startswith(OWN))
-        until(lambda: 'rabbitmq_reply_to has no effect yet' in self.node.log(), 'the warning')
-        self.node.cli(FINISH)
-        until(lambda: self.address().startswith(RABBITMQ), 'the prefix on the open connection')
 
 
 if __name__ == '__main__':

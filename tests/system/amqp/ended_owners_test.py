@@ -11,7 +11,6 @@ import time
 import pika
 
 import harness
-import earlier
 from proton_client import Client
 
 SLOW_DETECTION = {'failure': {'timeout': '3s'}}
@@ -97,19 +96,6 @@ class Crashes(harness.Case):
         self.owners = declare_all(cluster['n2'])
         cluster.start()
         cluster.cli('mailbox show of-c')
-
-    def test_a_queue_of_the_trial_lets_a_node_go_back(self):
-        earlier.V0_6.build()
-        cluster = self.start(3, program=earlier.V0_6.mailroomd)
-        for node in cluster.nodes:
-            node.program = harness.MAILROOMD
-            node.restart()
-            cluster.wait()
-        self.owners = declare_all(cluster['n1'])
-        cluster['n1'].kill()
-        cluster['n1'].program = earlier.V0_6.mailroomd
-        cluster.start()
-        self.owners = declare_all(cluster['n2'])
 
 
 if __name__ == '__main__':

@@ -5,7 +5,6 @@
 import json
 
 import harness
-import earlier
 from faulty_storage import flip, held_still, places
 
 MAILBOXES = {'queue': ('', ''), 'stream': ('--stream', ''), 'later': ('', '--delay 1h')}
@@ -84,13 +83,6 @@ class Gaps(harness.Case):
         summary = json.loads(self.cluster.cli('--json backup --skip-unreachable', folder).stdout)
         self.assertEqual(summary['unreadable'], {'queue': {'messages': 1, 'where': 'partition 0, offset 1'}})
         self.peek('queue', [0, 2, 3, 4], 1)
-
-    def test_a_node_that_knows_no_gaps_still_answers_a_peek(self):
-        earlier.V0_1.build()
-        self.cluster = self.start(1, program=earlier.V0_1.mailroomd)
-        self.do('mailbox create queue')
-        self.cluster.cli('publish queue', *texts('queue', [0]))
-        self.peek('queue', [0], 0)
 
 
 if __name__ == '__main__':

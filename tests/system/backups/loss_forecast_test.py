@@ -106,9 +106,12 @@ class Forecast(harness.Case):
 
     def test_an_old_backup_of_a_stream_is_not_restored_into_nothing(self):
         earlier.V0_3.build()
-        self.cluster = self.start()
+        earlier.V0_4.build()
+        self.cluster = self.start(program=earlier.V0_4.mailroomd)
         self.do('mailbox create @ --stream', 'publish @ x --count 10')
         self.cluster.cli('backup', self.name, program=earlier.V0_3.mailroom)
+        self.cluster['n1'].program = harness.MAILROOMD
+        self.cluster.restart()
         self.do('mailbox delete @')
         self.assert_left_out('would not keep 10 messages')
         self.do('mailbox update @ --retain 1h', 'restore @ --mailbox @')

@@ -5,7 +5,6 @@ import json
 import subprocess
 
 import harness
-import earlier
 
 
 class Bench(harness.Case):
@@ -96,12 +95,6 @@ class Bench(harness.Case):
         for size in 0, 1, 31, 32, 100000:
             self.do(f'bench both @.both --count 10 --size {size}', f'bench publish @ --count 10 --size {size}')
         self.assertEqual(self.cluster.json('bench consume --count 50', self.name)['delivered'], 50)
-
-    def test_consume_after_publish_of_an_earlier_release(self):
-        earlier.V0_4.build()
-        for size in '', '--size 8':
-            self.do(f'bench publish @ --count 10 {size}', program=earlier.V0_4.mailroom)
-            self.assertEqual(self.cluster.json(f'bench consume --count 10 {size}', self.name)['delivered'], 10)
 
 
 if __name__ == '__main__':

@@ -7,7 +7,6 @@ import time
 from collections.abc import Callable
 
 import harness
-import earlier
 import network
 
 REDIRECT = 'sending clients to other nodes'
@@ -123,44 +122,6 @@ class Dead(Case):
     def test_a_leader_without_power_sends_no_clients_away(self):
         _, witness, victim = self.form(3)
         self.expect_clients_to_stay(victim, lambda: self.net.power_off(victim), witness)
-
-
-class BesideRelease05(Case):
-    """Only n1 has this release."""
-
-    def setUp(self):
-        earlier.V0_5.build()
-        super().setUp()
-        self.cluster = self.start(3, network=self.net, program=earlier.V0_5.mailroomd, start=False)
-        self.new, *self.old = self.cluster.nodes
-        self.new.program = harness.MAILROOMD
-        self.cluster.start()
-
-    def elect(self, *candidates):
-        """Returns the old nodes, with a controller first."""
-        def is_elected():
-            controller = self.cluster.controller()
-            if controller in candidates:
-                return controller
-            controller.kill('controller')
-            self.cluster.wait()
-            return None
-        elected = harness.until(is_elected, 'the election')
-        return sorted(self.old, key=lambda node: node is not elected)
-
-    def test_cut_under_an_old_controller(self):
-        _, other = self.elect(*self.old)
-        self.add_applications(self.new, leader=other, replicas=3)
-        self.expect_work_after_cut(self.new, other)
-
-    def test_cut_of_a_new_controller(self):
-        _, other = self.elect(self.new)
-        self.add_applications(self.new, leader=other, replicas=1)
-        self.expect_work_after_cut(self.new, other)
-
-    def test_a_stopped_leader_sends_no_clients_away(self):
-        _, victim = self.elect(self.new)
-        self.expect_clients_to_stay(victim, victim.kill, self.new)
 
 
 if __name__ == '__main__':

@@ -144,9 +144,9 @@ class Copies(Case):
         self.expect_untouched(original)
         self.empty(copy)
 
-    def check_copy_of(self, release):
-        release.build()
-        original = self.original(program=release.mailroomd)
+    def test_a_copy_of_the_last_release_stays_apart_from_it(self):
+        earlier.LAST.build()
+        original = self.original(program=earlier.LAST.mailroomd)
         copy = self.copy_stopped(original, ('n1', 'n2'))
         original['n1'].stop()
         for node in copy.nodes[:2]:
@@ -155,12 +155,6 @@ class Copies(Case):
             self.await_apart(node, original['n3'])
         self.empty(copy)
         self.expect_untouched(original)
-
-    def test_a_copy_of_0_5_stays_apart_from_it(self):
-        self.check_copy_of(earlier.V0_5)
-
-    def test_a_copy_of_0_6_stays_apart_from_it(self):
-        self.check_copy_of(earlier.V0_6)
 
 
 class Sites(Case):

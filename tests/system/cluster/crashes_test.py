@@ -4,7 +4,6 @@
 import signal
 
 import harness
-import earlier
 import two_sites
 
 STOPPED = 'the replica on this node is stopped'
@@ -18,14 +17,10 @@ class Case(harness.Case):
         self.cluster = self.start(count, start=False)
         for node in self.cluster.nodes:
             node.env = {'MAILROOM_FAULT': fault, 'MAILROOM_FAULT_FILE': str(node.data / 'faulty')}
-        self.choose_releases()
         self.cluster.start()
         self.do(f'mailbox create q --replicas {replicas} {options}', 'publish q first')
         leader = self.cluster.leader('q')
         return sorted(map(self.cluster.__getitem__, self.copies()), key=lambda node: node is not leader)
-
-    def choose_releases(self):
-        pass
 
     def partition(self):
         return self.cluster.json('mailbox show q')['partitions'][0]
@@ -184,36 +179,6 @@ class Data(Case):
         nodes = self.form(3, 2, fault='publish:q')
         self.poison(*nodes)
         self.expect_release(*nodes)
-
-
-class BesideRelease05(Case):
-    """Its shards would never start a stopped replica again, so each crash counts."""
-
-    def choose_releases(self):
-        earlier.V0_5.build()
-        self.cluster['n3'].program = earlier.V0_5.mailroomd
-
-    def test_one_node_still_brings_the_quarantine(self):
-        self.form(3, 3)
-        self.poison(self.cluster['n1'])
-
-
-class OnTrial(Case):
-    def choose_releases(self):
-        earlier.V0_5.build()
-        self.cluster['n1'].program = earlier.V0_5.mailroomd
-
-    def test_a_quarantine_keeps_the_way_back_open(self):
-        [node] = self.form(1, 1)
-        node.program = harness.MAILROOMD
-        node.restart()
-        self.poison(node)
-        node.configure({'upgrade_trial': '1ms'})
-        self.do('node reload n1')
-        harness.until(lambda: 'go back while a mailbox is quarantined' in self.do('cluster status').stdout, 'the wait')
-        self.repair(node)
-        self.do('mailbox release q')
-        harness.until(lambda: not self.cluster.json('cluster status')['trial'], 'the end of the trial')
 
 
 class Admin(harness.Case):

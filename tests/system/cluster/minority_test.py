@@ -32,8 +32,8 @@ class Minority(Case):
         self.split_off(cluster, former, next(node for node in cluster.nodes if node is not former))
 
     def test_a_node_without_a_vote_beside_a_controller_of_the_previous_release(self):
-        earlier.V0_6.build()
-        cluster = self.start(3, CLOSING, network=self.net, program=earlier.V0_6.mailroomd)
+        earlier.LAST.build()
+        cluster = self.start(3, CLOSING, network=self.net, program=earlier.LAST.mailroomd)
         fourth = cluster.add(start=False)
         fourth.program = harness.MAILROOMD
         cluster.start()

@@ -173,7 +173,8 @@ class Sites(Case):
 
 
 class Releases(Case):
-    def move_beside(self, release):
+    def test_a_node_moves_beside_the_last_release_and_goes_back_to_it(self):
+        release = earlier.LAST
         release.build()
         cluster = self.grown(program=release.mailroomd)
         self.fill(cluster)
@@ -186,12 +187,6 @@ class Releases(Case):
         node.stop()
         node.program = release.mailroomd
         self.expect_whole(cluster, 'd')
-
-    def test_a_node_moves_beside_0_5_and_goes_back_to_it(self):
-        self.move_beside(earlier.V0_5)
-
-    def test_a_node_moves_beside_0_6_and_goes_back_to_it(self):
-        self.move_beside(earlier.V0_6)
 
 
 if __name__ == '__main__':

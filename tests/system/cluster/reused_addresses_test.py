@@ -109,8 +109,8 @@ class AbsentNode(Case):
         self.cluster.cli('--server n3.test mailbox show q')
 
     def test_a_node_of_the_last_release_takes_the_address(self):
-        earlier.V0_6.build()
-        old, *others = self.form(3, program=earlier.V0_6.mailroomd)
+        earlier.LAST.build()
+        old, *others = self.form(3, program=earlier.LAST.mailroomd)
         for node in others:
             node.program = harness.MAILROOMD
             node.restart()

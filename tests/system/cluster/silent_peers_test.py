@@ -6,7 +6,6 @@ import signal
 import time
 
 import harness
-import earlier
 import network
 import two_sites
 from harness import until
@@ -116,12 +115,10 @@ class Silent(Case):
 
 
 class Healthy(Case):
-    def expect_slow_delivery(self, program):
+    def test_a_large_frame_on_a_slow_link(self):
         """The gateway of n3 only receives, for longer than any deadline."""
-        self.cluster = self.start(3, PATIENT, network=self.net, start=False)
+        self.cluster = self.start(3, PATIENT, network=self.net)
         receiver, size = self.cluster['n3'], 5 << 20
-        receiver.program = program
-        self.cluster.start()
         name = self.mailbox_elsewhere(receiver, '--replicas 1')
         self.cluster['n1'].cli('publish', name, input='x' * size)
         self.net.rate(self.cluster.leader(name), '4mbit')
@@ -129,15 +126,6 @@ class Healthy(Case):
         self.assertEqual((len(message['body']), message['attempt']), (size, 1))
         for node in self.cluster.nodes:
             self.assertNotRegex(node.log(), f'{SILENT}|unexpected frame')
-
-    def test_a_large_frame_on_a_slow_link(self):
-        self.expect_slow_delivery(harness.MAILROOMD)
-
-    def test_nodes_of_earlier_releases(self):
-        for release in earlier.V0_3, earlier.V0_4:
-            release.build()
-            self.expect_slow_delivery(release.mailroomd)
-            self.cluster.close()
 
 
 if __name__ == '__main__':

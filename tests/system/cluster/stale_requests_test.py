@@ -11,7 +11,6 @@ import threading
 import pika
 
 import harness
-import earlier
 import network
 from harness import until
 
@@ -81,12 +80,10 @@ class Requests(harness.Case):
         self.assertEqual(ready(self.cluster['n1'], mailbox), before + 10)
 
     def test_a_late_deletion_spares_the_next_mailbox(self):
-        earlier.V0_2.build()
-        for name, program in (('new', harness.MAILROOM), ('old', earlier.V0_2.mailroom)):
-            self.cluster.cli(f'mailbox create deleted.{name}')
-            relay = self.late('delete', f'deleted.{name}', program, '60s')
-            self.cluster.cli(f'mailbox create deleted.{name}')
-            self.publish_and_release(relay, f'deleted.{name}')
+        self.cluster.cli('mailbox create deleted')
+        relay = self.late('delete', 'deleted', harness.MAILROOM, '60s')
+        self.cluster.cli('mailbox create deleted')
+        self.publish_and_release(relay, 'deleted')
 
     def test_a_call_that_has_timed_out_has_no_later_effect(self):
         for verb in ('delete', 'purge'):
@@ -168,7 +165,6 @@ class Stale(harness.Case):
         return [other for other in self.cluster.nodes if other is not node]
 
     def test_no_message_is_confirmed_by_an_old_table(self):
-        earlier.V0_2.build()
         self.cluster.cli('mailbox create audit')
         self.cluster.cli('mailbox create other')
         self.cluster.cli('exchange create events --type direct')
@@ -176,29 +172,24 @@ class Stale(harness.Case):
         late = self.others(self.cluster.controller())[0]
         binder = self.others(late)[0]
         # The gateway and the shards of this node go on, and reach all others.
-        line = 'publish paid --exchange events --lines'
-        publishers = [late.background(line, program=program, stdin=subprocess.PIPE)
-                      for program in (harness.MAILROOM, earlier.V0_2.mailroom)]
+        publisher = late.background('publish paid --exchange events --lines', stdin=subprocess.PIPE)
         binder.cli('exchange bind events other --key paid')
-        for publisher in publishers:
-            print('before', file=publisher.stdin, flush=True)
+        print('before', file=publisher.stdin, flush=True)
         connection = late.pika()
         channel = connection.channel()
         channel.confirm_delivery()
         channel.basic_publish('events', 'paid', 'before')
-        until(lambda: ready(binder, 'other') == 3, 'all publishers to have the table')
+        until(lambda: ready(binder, 'other') == 2, 'both publishers to have the table')
         late.signal(signal.SIGSTOP, 'controller')
         binder.cli('exchange bind events audit --key paid')
-        for publisher in publishers:
-            print('after', file=publisher.stdin, flush=True)
+        print('after', file=publisher.stdin, flush=True)
         result = late.cli('--timeout 1s publish paid refused --exchange events', check=False)
         self.assertIn('cannot tell whether its exchanges are current', result.stderr)
         threading.Timer(0.3, late.signal, [signal.SIGCONT]).start()  # any time will do, also before the publish
         channel.basic_publish('events', 'paid', 'after')
-        for publisher in publishers:
-            publisher.stdin.close()
-            self.assertEqual(publisher.wait(harness.PATIENCE), 0)
-        self.assertEqual(ready(binder, 'audit'), 3)
+        publisher.stdin.close()
+        self.assertEqual(publisher.wait(harness.PATIENCE), 0)
+        self.assertEqual(ready(binder, 'audit'), 2)
 
     def test_a_client_that_hears_nothing_does_not_route_by_its_old_table(self):
         for line in ('mailbox create first', 'mailbox create second', 'exchange create all --type fanout',

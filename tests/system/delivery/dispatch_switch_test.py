@@ -7,7 +7,7 @@ import harness
 import earlier
 import two_sites
 from harness import Failed, until
-from trials import FINISH, amqp091, amqp10, apply, http, rabbitmq, run_as, run_with_checkpoint
+from trials import amqp091, amqp10, apply, http, rabbitmq, run_as, run_with_checkpoint
 
 TURNS, LOAD = 'round-robin', 'least-loaded'
 STRICT = {'amqp': {'strict_declarations': True}}
@@ -190,25 +190,21 @@ class Upgrade(Case):
         node = self.cluster['n1']
         policies = json.dumps(rabbitmq(policies=[policy('good', LOAD), policy('bad', 5)]))
 
-        def start_programs(program):
+        def start_programs():
             self.declare('asks', LOAD)
             self.declare('odd', 5)
             for name in 'good', 'bad', 'own':
-                node.cli('mailbox create', name, program=earlier.V0_4.mailroom)
-            node.cli('definitions apply -', input=policies, program=program)
+                node.cli('mailbox create', name)
+            node.cli('definitions apply -', input=policies)
 
-        start_programs(earlier.V0_4.mailroom)
+        start_programs()
         run_as(node, harness.MAILROOMD)
-        for program in earlier.V0_4.mailroom, harness.MAILROOM:
-            start_programs(program)
-        self.do(FINISH, f'mailbox update own --dispatch {LOAD}')
+        self.do(f'mailbox update own --dispatch {LOAD}')
         self.check(asks=TURNS, odd=TURNS, good=TURNS, bad=TURNS)
-        for program in harness.MAILROOM, earlier.V0_4.mailroom:
-            start_programs(program)
-            run_with_checkpoint(node, harness.MAILROOMD)
-            self.check(asks=LOAD, odd=TURNS, good=LOAD, bad=TURNS, own=LOAD)
+        start_programs()
+        run_with_checkpoint(node, harness.MAILROOMD)
+        self.check(asks=LOAD, odd=TURNS, good=LOAD, bad=TURNS, own=LOAD)
         self.do(f'policy set odd ^odd --dispatch {LOAD}')
-        self.do('policy set odd ^odd --ttl 1h', program=earlier.V0_4.mailroom)
         self.check(odd=LOAD)
         node.cli('definitions apply -', input=node.cli('definitions export').stdout)
 

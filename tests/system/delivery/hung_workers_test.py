@@ -8,7 +8,6 @@ import json
 import proton
 
 import harness
-import earlier
 from harness import until
 
 
@@ -171,26 +170,6 @@ class HungWorkers(Case):
                 self.node.kill(role)
             self.wait_for_hung(1)
         self.assertEqual(len(worker.tags), 1)
-
-
-class BesideRelease05(Case):
-    """A leader of 0.5.0 can wait for a gateway's permit before it gives a hung worker a last attempt."""
-
-    def test_no_node_waits_for_a_permit(self):
-        earlier.V0_5.build()
-        self.cluster = self.start(3, program=earlier.V0_5.mailroomd)
-        self.cluster['n1'].program = harness.MAILROOMD
-        self.cluster['n1'].restart()
-        self.cluster.wait()
-        for gateway in 'n1', 'n2':
-            self.name = f'through-{gateway}'
-            self.create('--partitions 3 --replicas 1 --max-deliveries 1', gateway)
-            self.assertEqual({self.cluster.leader(self.name, p).name for p in range(3)}, {'n1', 'n2', 'n3'})
-            self.hung_worker()
-            self.publish(1)
-            self.wait_for_hung(1)
-            self.wait(lambda: self.publish(1) or all(s['published'] > 1 for s in self.states()), 'jobs for all leaders')
-            self.wait(lambda: all(s['timed_out'] > 1 for s in self.states()), 'jobs from all leaders')
 
 
 if __name__ == '__main__':

@@ -9,9 +9,9 @@ import pika
 import harness
 import earlier
 import two_sites
-from harness import Failed, bodies, until
+from harness import Failed, until
 from proton_client import Client
-from trials import FINISH, amqp091, amqp10, apply, cli, http, rabbitmq, run_as
+from trials import amqp091, amqp10, apply, cli, http, rabbitmq, run_as
 
 ORDERED = {'x-ordered-keys': True}
 SETTING = {'ordered-keys': 'true'}
@@ -192,31 +192,12 @@ class Release06(Case):
         super().setUp()
         earlier.V0_6.build()
 
-    def test_its_publishers_route_by_key(self):
-        cluster = self.start(1)
-        cluster.cli('mailbox create q --ordered-keys --partitions 8')
-        for n in range(6):
-            cluster.cli(f'publish q --key a {n}', program=earlier.V0_6.mailroom)
-        self.assertEqual(max(partition['messages'] for partition in cluster.json('mailbox show q')['partitions']), 6)
-        self.assertEqual(bodies(cluster.consume('q', 6, program=earlier.V0_6.mailroom)), list('012345'))
-
-    def test_its_nodes_keep_a_new_node_from_accepting_the_setting(self):
-        cluster = self.start(3, program=earlier.V0_6.mailroomd)
-        newer = next(node for node in cluster.nodes if node is not cluster.controller())
-        run_as(newer, harness.MAILROOMD)
-        for node, way in (newer, 'cli'), (newer, 'amqp091'), (cluster.controller(), 'cli'):
-            with self.assertRaisesRegex(Failed, 'upgrade'):
-                WAYS[way](node, 'q')
-        self.assertEqual(cluster.json('mailbox list')['mailboxes'], [])
-
     def test_its_queue_with_the_argument_stays_as_it_is(self):
         node = self.start(1, tls=True, program=earlier.V0_6.mailroomd,
                           config={'amqp': {'strict_declarations': True}})['n1']
         ways = with_arguments(**ORDERED, **QUORUM)
         ways['amqp091'](node, 'q')
         run_as(node, harness.MAILROOMD)
-        ways['amqp091'](node, 'q')
-        node.cli(FINISH)
         ways['amqp091'](node, 'q')
         self.assertIn('x-ordered-keys has no effect', ways['import'](node, 'q'))
         until(lambda: 'x-ordered-keys that has no effect' in node.log(), 'the event')

@@ -6,8 +6,8 @@ import sys
 
 import harness
 import earlier
-from harness import Failed, bodies, until
-from trials import FINISH, amqp091, amqp10, apply, http, rabbitmq, run_as, run_with_checkpoint
+from harness import bodies, until
+from trials import amqp091, amqp10, apply, http, rabbitmq, run_as, run_with_checkpoint
 
 STRICT = {'amqp': {'strict_declarations': True}}
 JOBS = [str(i) for i in range(5)] + ['bad'] + [str(i) for i in range(5, 20)]
@@ -231,27 +231,22 @@ class Upgrade(Case):
         policies = json.dumps({'policies': [dict(name=name, pattern=f'^{name}$', definition={'isolate-retries': value})
                                             for name, value in (('good', 2000), ('bad', 'soon'))]})
 
-        def start_programs(program):
+        def start_programs():
             self.declare('asks', 1000)
             self.declare('odd', 'soon')
             for name in 'good', 'bad', 'own':
-                node.cli('mailbox create', name, program=old.mailroom)
-            node.cli('definitions apply -', input=policies, program=program)
+                node.cli('mailbox create', name)
+            node.cli('definitions apply -', input=policies)
 
-        start_programs(old.mailroom)
+        start_programs()
         run_as(node, harness.MAILROOMD)
-        for program in old.mailroom, harness.MAILROOM:
-            start_programs(program)
-        self.assertRaisesRegex(Failed, 'finish-upgrade', self.do, 'mailbox update own --isolate-retries 3s')
-        self.do(FINISH, 'mailbox update own --isolate-retries 3s')
+        self.do('mailbox update own --isolate-retries 3s')
         self.check(asks=0, odd=0, good=0, bad=0)
-        for program in harness.MAILROOM, old.mailroom:
-            start_programs(program)
-            run_with_checkpoint(node, harness.MAILROOMD)
-            self.check(asks=1000, odd=0, good=2000, bad=0, own=3000)
+        start_programs()
+        run_with_checkpoint(node, harness.MAILROOMD)
+        self.check(asks=1000, odd=0, good=2000, bad=0, own=3000)
 
         self.do('policy set odd ^odd --isolate-retries 4s')
-        self.do('policy list', 'mailbox show odd', 'policy set odd ^odd --ttl 1h', program=old.mailroom)
         self.check(odd=4000)
         self.do('policy set odd ^odd --ttl 1h')
         self.check(odd=0)

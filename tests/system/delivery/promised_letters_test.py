@@ -11,7 +11,7 @@ import proton.utils
 import harness
 import earlier
 from harness import until
-from trials import FINISH, amqp10, apply, http, rabbitmq, run_as, run_with_checkpoint
+from trials import amqp10, apply, http, rabbitmq, run_with_checkpoint
 
 DLX, REJECT = 'reject-publish-dlx', 'reject-publish'
 STRICT = {'amqp': {'rabbitmq_compatible': True}}
@@ -275,7 +275,7 @@ class Failover(Case):
 
 
 class Upgrade(Case):
-    def test_queues_of_0_5_take_either_value_and_make_dead_letters_after_the_trial(self):
+    def test_queues_of_0_5_take_either_value_and_make_dead_letters(self):
         earlier.V0_5.build()
         self.cluster = self.start(1, STRICT, tls=True, program=earlier.V0_5.mailroomd)
         self.connect()
@@ -286,27 +286,12 @@ class Upgrade(Case):
 
         run_with_checkpoint(self.node, harness.MAILROOMD)
         self.connect()
-        on_trial = self.queue('on-trial', limited(dead))
-        for queue in old, on_trial, by_policy:
-            self.expect_plain_refusal(queue, dead)
-        self.assertTrue(self.declares(old, limited(dead)))
-        run_as(self.node, earlier.V0_5.mailroomd)
-        self.connect()
-        self.expect_plain_refusal(on_trial, dead)
-
-        run_as(self.node, harness.MAILROOMD)
-        self.do(FINISH)
-        self.connect()
-        for queue in old, on_trial, by_policy:
+        for queue in old, by_policy:
             until(lambda: 'become dead letters' in self.do(f'mailbox show {queue}').stdout, 'the level')  # noqa: B023
             self.expect_forwarding(queue, dead)
-        for queue in old, plain, on_trial:
+        for queue in old, plain:
             self.assertTrue(self.declares(queue, limited(dead)) and self.declares(queue, limited(dead, REJECT)))
         self.expect_plain_refusal(plain, dead)
-
-        for body in '01':
-            self.node.cli('publish', old, body, program=earlier.V0_5.mailroom)
-        self.assertIn('full', self.node.cli('publish', old, '2', program=earlier.V0_5.mailroom, check=False).stderr)
 
 
 if __name__ == '__main__':

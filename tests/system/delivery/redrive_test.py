@@ -245,17 +245,6 @@ class Redrive(harness.Case):
 
 
 class Upgrade(harness.Case):
-    def test_an_older_leader_does_not_tell_what_is_stored(self):
-        earlier.V0_3.build()
-        self.cluster = self.start(program=earlier.V0_3.mailroomd)
-        self.do('mailbox create dead', 'publish dead x', 'mailbox create retains --no-default --retain 64KiB',
-                'mailbox create waits --max-bytes 64KiB --overflow drop-oldest', 'publish retains x',
-                'publish waits x --delay 1h', 'mailbox create empty --max-bytes 64KiB --overflow drop-oldest')
-        for target in 'retains', 'waits':
-            self.assertIn('earlier release', self.do(f'mailbox redrive dead --to {target}', check=False).stderr)
-            harness.until(lambda: '"ready":1' in self.do('--json mailbox show dead').stdout, 'the return')
-        self.assertEqual(self.do('mailbox redrive dead --to empty').stdout, 'moved 1 message\n')
-
     def test_older_dead_letters_need_the_option(self):
         earlier.V0_2.build()
         cluster = self.start(program=earlier.V0_2.mailroomd)

@@ -169,25 +169,15 @@ class Upgrade(Bindings):
     def test_from_release_0_3(self):
         old = earlier.V0_3
         old.build()
-        cluster = self.start(2, program=old.mailroomd)
-        first, last = cluster.nodes
+        cluster = self.start(1, program=old.mailroomd)
+        node = cluster['n1']
         exchange = dict(name='x', type='headers', durable=False, arguments={'team': 1})
-
-        def upgrade(node):
-            node.program = harness.MAILROOMD
-            node.restart()
-            cluster.wait()
-
-        upgrade(first)
-        self.connect(first)
-        self.assertEqual([len(apply(node, '/', exchanges=[exchange])) for node in (last, first)], [1, 0])
-        for number in 1, 2:
-            self.channel.queue_bind(self.name, 'x', 'k', {'n': number})
-        self.assertIn('upgraded', first.cli('exchange create y --type direct --transient', check=False).stderr)
-        upgrade(last)
-        harness.until(lambda: cluster.cli('cluster finish-upgrade'), 'the end of the trial')
-        harness.until(lambda: first.cli('exchange create y --type direct --transient'), 'the new level')
-        self.connect(first)
+        self.connect(node)
+        self.channel.exchange_declare('x', 'headers', arguments={'team': 1})
+        self.channel.queue_bind(self.name, 'x', 'k', {'n': 1})
+        node.program = harness.MAILROOMD
+        cluster.restart()
+        self.connect(node)
         self.assertEqual(self.routed('x', n=1), 1)
         self.channel.queue_unbind(self.name, 'x', 'k', {'n': 1})
         self.channel.exchange_declare('x', 'headers', arguments={'team': 1})
@@ -195,14 +185,9 @@ class Upgrade(Bindings):
             self.channel.queue_bind(self.name, 'x', 'k', {'n': value})
         self.assertEqual([self.routed('x', n=n) for n in (1, 2)], [0, 1])
         cluster.restart()
-        self.connect(last)
-        self.assertLessEqual(exchange.items(), api(last, 'GET', 'exchanges', '/', 'x').items())
+        self.connect(node)
+        self.assertLessEqual(exchange.items(), api(node, 'GET', 'exchanges', '/', 'x').items())
         self.assertCountEqual([b['arguments'] for b in self.listed('x')], [{'n': 2}, {'n': '2'}])
-        self.assertEqual(last.cli('exchange list', program=old.mailroom).stdout.count('n=2'), 1)
-        last.cli('publish --exchange x --header n=2 k text', program=old.mailroom)
-        self.assertEqual(self.routed('x'), 1)
-        last.cli(f'exchange unbind x {self.name} --key k --header n=2', program=old.mailroom)
-        self.assertEqual(self.listed('x'), [])
 
 
 if __name__ == '__main__':

@@ -3,18 +3,14 @@
 """Changes of exchanges travel as changes, and only to those whom they concern."""
 
 import contextlib
-import subprocess
 
 import pika
 from pika import spec
 
 import harness
-import earlier
 import lean
-from many_bindings import bind_all
 
 BINDINGS = 400
-REASON = 'more than 1 MiB of exchanges and bindings'
 
 
 def long_key(number):
@@ -122,31 +118,6 @@ class News(harness.Case):
 
         harness.until(allowed, 'the new right')
         self.assertEqual(self.cluster.consume('secret2', 1)[0]['body'], 'arrives')
-
-
-class EarlierLibraries(harness.Case):
-    def test_they_work_within_their_limit_and_get_the_reason_beyond_it(self):
-        node = self.start(1)['n1']
-        releases = earlier.V0_1, earlier.V0_2
-        for line in ('mailbox create q', 'mailbox create many', 'exchange bind amq.direct q --key k'):
-            node.cli(line)
-        for release in releases:
-            release.build()
-        running = node.background('publish k --exchange amq.direct --lines', program=earlier.V0_2.mailroom,
-                                  stdin=subprocess.PIPE, stderr=subprocess.PIPE)
-        print('before', file=running.stdin, flush=True)
-        self.assertEqual(node.consume('q', 1)[0]['body'], 'before')
-
-        self.assertEqual(bind_all(node, 'amq.topic', 'many', map(long_key, range(4200))), 4200)
-        self.assertIn(REASON, running.communicate('beyond\n', timeout=harness.PATIENCE)[1])
-        self.assertIn(REASON, node.cli('exchange list', program=earlier.V0_2.mailroom, check=False).stderr)
-        for release in releases:
-            node.cli('publish q named', program=release.mailroom)
-        node.cli('publish k new --exchange amq.direct')
-
-        node.cli('mailbox delete many')
-        node.cli('publish k within --exchange amq.direct', program=earlier.V0_2.mailroom)
-        self.assertEqual([message['body'] for message in node.consume('q', 4)], ['named', 'named', 'new', 'within'])
 
 
 if __name__ == '__main__':

@@ -66,8 +66,8 @@ class FanOut(Case):
             self.expect(node, ['stream'], bodies, {'x-stream-offset': 'first'})
 
     def test_beside_the_previous_release_and_back(self):
-        earlier.V0_4.build()
-        cluster = self.start(3, CONFIG, program=earlier.V0_4.mailroomd)
+        earlier.LAST.build()
+        cluster = self.start(3, CONFIG, program=earlier.LAST.mailroomd)
 
         def run_two_as(program):
             for node in cluster.nodes[:2]:
@@ -79,17 +79,17 @@ class FanOut(Case):
         new, old = confirming(cluster['n1']), confirming(cluster['n3'])
         queues = [bind(new, f'q{n}') for n in range(9)]
         bodies = publish(new, 2) + publish(old, 2)
-        for node, program in (cluster['n3'], harness.MAILROOM), (cluster['n1'], earlier.V0_4.mailroom):
+        for node, program in (cluster['n3'], harness.MAILROOM), (cluster['n1'], earlier.LAST.mailroom):
             bodies.append(node.name.encode() * 5000)
             node.cli('publish any --exchange amq.fanout', bodies[-1].decode(), program=program)
         self.expect(cluster['n1'], queues, bodies)
         self.expect(cluster['n3'], queues, bodies)
-        run_two_as(earlier.V0_4.mailroomd)
+        run_two_as(earlier.LAST.mailroomd)
         self.expect(cluster['n1'], queues, bodies)
 
     def test_an_amqp_process_of_the_previous_release(self):
-        earlier.V0_4.build()
-        cluster = self.start(1, {'upgrade_from': os.path.dirname(harness.MAILROOMD)}, program=earlier.V0_4.mailroomd)
+        earlier.LAST.build()
+        cluster = self.start(1, {'upgrade_from': os.path.dirname(harness.MAILROOMD)}, program=earlier.LAST.mailroomd)
         node = cluster['n1']
         old = confirming(node)
         queues = [bind(old, f'q{n}') for n in range(9)]

@@ -8,8 +8,6 @@ import signal
 import pika
 
 import harness
-import earlier
-import trials
 from harness import until
 
 
@@ -47,19 +45,6 @@ class Repeats(harness.Case):
                 self.channel(node).exchange_declare('events', 'fanout', durable=True)
         self.assertEqual(self.administration(), before)
         self.assertIn('different', cluster.cli('mailbox create jobs --ttl 2h', check=False).stderr)
-
-    def test_they_count_as_changes_until_the_trial_of_an_upgrade_ends(self):
-        def events_of_a_repetition():
-            before = self.administration()
-            self.do('exchange create own --type direct')
-            return len(self.administration()) - len(before)
-        earlier.V0_5.build()
-        cluster = self.cluster = self.start(1, tls=True, program=earlier.V0_5.mailroomd)
-        self.do('exchange create own --type direct')
-        trials.run_as(cluster['n1'], harness.MAILROOMD)
-        self.assertEqual(events_of_a_repetition(), 1)
-        cluster.cli(trials.FINISH)
-        until(lambda: events_of_a_repetition() == 0, 'a repetition without an event')
 
     def test_a_deletion_through_another_node_is_seen(self):
         cluster = self.start(3)

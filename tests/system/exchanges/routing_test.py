@@ -7,7 +7,6 @@ import subprocess
 import pika
 
 import harness
-import earlier
 
 
 def ready(cluster, mailbox):
@@ -59,17 +58,6 @@ class Routing(Case):
             self.assertEqual(here.queue_delete(name).method.message_count, 1)
         with self.assertRaises(pika.exceptions.UnroutableError):
             there.basic_publish('', 'again', b'returned', mandatory=True)
-
-    def test_a_publisher_of_release_0_1_follows_too(self):
-        earlier.V0_1.build()
-        publisher = self.cluster.background('publish old --lines', program=earlier.V0_1.mailroom, stdin=subprocess.PIPE)
-        for body in 'abc':
-            self.cluster.cli('mailbox delete old', check=False)
-            self.do('mailbox create old')
-            print(body, file=publisher.stdin, flush=True)
-            self.assertEqual(self.cluster.consume('old', 1)[0]['body'], body)
-        publisher.stdin.close()
-        self.assertEqual(publisher.wait(harness.PATIENCE), 0)
 
     def test_a_confirmed_change_holds_on_other_nodes(self):
         here, there = self.channel('n1'), self.channel('n3')

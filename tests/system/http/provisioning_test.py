@@ -8,7 +8,6 @@ import types
 from concurrent.futures import ThreadPoolExecutor
 
 import harness
-import earlier
 
 ALL = dict(configure='.*', write='.*', read='.*')
 
@@ -161,22 +160,6 @@ class Provisioning(Requests):
             self.assertEqual((len(first[section]), first[section]), (1, second[section]))
         reply = self.expect(200, 'POST', 'definitions', dict(parameters=[dict(component='shovel', name='s')]))
         self.assertIn('shovel', reply['not_carried_over'][0])
-
-
-class UnfinishedUpgrade(Requests):
-    def test_new_features_are_refused(self):
-        earlier.V0_3.build()
-        self.cluster = self.start(tls=True, program=earlier.V0_3.mailroomd)
-        self.cluster['n1'].program = harness.MAILROOMD
-        self.cluster['n1'].restart()
-        self.cluster.wait()
-        self.expect(409, 'PUT', 'users/@', dict(tags='', limits={'max-channels': 1}))
-        self.expect(201, 'PUT', 'users/@', dict(tags='policymaker'))
-        self.expect(409, 'PUT', 'vhost-limits/%2F/max-queues', dict(value=1))
-        self.expect(400, 'PUT', 'policies/%2F/p', dict(pattern='', definition={'alternate-exchange': 'a'}))
-        for status in 201, 204:
-            self.expect(status, 'PUT', 'policies/%2F/p', dict(pattern='', definition={'delivery-limit': 3}))
-            self.assertEqual(self.get('policies/%2F/p')['apply-to'], 'quorum_queues')
 
 
 if __name__ == '__main__':

@@ -11,15 +11,11 @@ import earlier
 
 LIBRARY = earlier.NEW_LIBRARY
 HEADER = harness.ROOT / 'client/include/mailroom.h'
-RELEASES = earlier.CHOSEN
+RELEASED = earlier.LAST.folder / 'client/include/mailroom.h'
 # In structs that programs pass, padding follows these fields. The list must not grow.
 PADDED = {'mr_publication.priority', 'mr_consumer_options.credit', 'mr_consumer_options.threads',
           'mr_exchange_options.passive', 'mr_client_counters.server', 'mr_settings.dead_letter',
           'mr_settings.declared_name'}
-
-
-def header_of(release):
-    return release.folder / 'client/include/mailroom.h'
 
 
 def code_of(header):
@@ -73,34 +69,29 @@ def symbols(folder):
 class Case(harness.Case):
     @classmethod
     def setUpClass(cls):
-        for release in RELEASES or earlier.ALL:  # skips the class if no release is chosen
-            release.build()
+        earlier.LAST.build()
         super().setUpClass()
 
 
 class Layouts(Case):
     def test_released_fields_and_constants_stay(self):
         now = facts(HEADER)
-        for release in RELEASES:
-            structs = structs_of(header_of(release))
-            then = {name: value for name, value in facts(header_of(release)).items() if name not in structs}
-            self.assertEqual({name: now.get(name) for name in then}, then)
+        structs = structs_of(RELEASED)
+        then = {name: value for name, value in facts(RELEASED).items() if name not in structs}
+        self.assertEqual({name: now.get(name) for name in then}, then)
 
     def test_released_functions_keep_their_types(self):
-        for release in RELEASES:
-            declarations = re.findall(r'^(?:MR_API|typedef \w+ \(\*)[^;]*;', code_of(header_of(release)), re.M)
-            harness.run(['cc', '-fsyntax-only', '-xc', '-'], input='\n'.join([f'#include "{HEADER}"', *declarations]))
+        declarations = re.findall(r'^(?:MR_API|typedef \w+ \(\*)[^;]*;', code_of(RELEASED), re.M)
+        harness.run(['cc', '-fsyntax-only', '-xc', '-'], input='\n'.join([f'#include "{HEADER}"', *declarations]))
 
     def test_structs_in_arrays_and_those_passed_back_keep_their_size(self):
         fixed = fixed_structs(HEADER)
         self.assertLessEqual({'mr_settings', 'mr_user', 'mr_dead', 'mr_header', 'mr_user_key', 'mr_user_rule',
                               'mr_error', 'mr_receipt'}, fixed)
-        for release in RELEASES:
-            then = structs_of(header_of(release))
-            for name in fixed & then.keys():
-                if (release, name) != (earlier.V0_1, 'mr_settings'):  # Programs tests what became of that
-                    self.assertEqual(structs_of(HEADER)[name], then[name], name)
-                    self.assertEqual(facts(HEADER)[name], facts(header_of(release))[name], name)
+        then = structs_of(RELEASED)
+        for name in fixed & then.keys():
+            self.assertEqual(structs_of(HEADER)[name], then[name], name)
+            self.assertEqual(facts(HEADER)[name], facts(RELEASED)[name], name)
 
     def test_padding_is_never_taken_for_a_field(self):
         now = facts(HEADER)
@@ -113,13 +104,11 @@ class Layouts(Case):
             self.assertEqual(padded, {field for field in PADDED if field.startswith(name + '.')})
 
     def test_each_function_has_the_version_of_its_first_release(self):
-        for release in earlier.ALL:
-            release.build()
-        first = {name.split('@')[0]: release.version for release in reversed(RELEASES)
-                 for name in symbols(release.built / 'client/lib') if name.startswith('mr_')}
-        current = re.search(r'MR_VERSION "(.*)"', HEADER.read_text())[1]
-        expected = {f'{name}@@MAILROOM_{first.get(name, current).rsplit(".", 1)[0]}'
-                    for name in {*first, *re.findall(r'^MR_API[^(]*\b(mr_\w+)\(', code_of(HEADER), re.M)}}
+        released = {name.split('@')[0]: name for name in symbols(earlier.LAST.built / 'client/lib')
+                    if name.startswith('mr_')}
+        current = re.search(r'MR_VERSION "(.*)\.', HEADER.read_text())[1]
+        expected = {released.get(name, f'{name}@@MAILROOM_{current}')
+                    for name in {*released, *re.findall(r'^MR_API[^(]*\b(mr_\w+)\(', code_of(HEADER), re.M)}}
         self.assertEqual({name for name in symbols(LIBRARY) if not name.startswith('MAILROOM_')}, expected)
 
 
@@ -136,47 +125,16 @@ class Programs(Case):
     def run_with_new_library(self, *command):
         harness.run(command, env={**self.cluster.environment(), **earlier.with_new_library()})
 
-    def copies_settings(self, release, *link):
-        """Returns the settings of the mailboxes that it has created from its copies."""
-        release.build()
-        name = f'{self.name}.{release.version}'
-        self.cluster.cli(f'mailbox create {name} --max-messages 500 --dedup-window 1h')
-        self.run_with_new_library(self.compile('copies_settings.c', header_of(release), *link), name)
-        changed, *created = (self.cluster.json('mailbox show', name + end)
+    def test_a_program_of_the_last_release_passes_copied_settings_back(self):
+        self.do('mailbox create @ --max-messages 500 --dedup-window 1h')
+        program = self.compile('copies_settings.c', RELEASED, earlier.LAST.built / 'client/lib/libmailroom.so')
+        self.run_with_new_library(program, self.name)
+        changed, *created = (self.cluster.json('mailbox show', self.name + end)
                              for end in ('', '.edge', '.junk', '.zeros'))
-        self.assertEqual((changed['ttl_ms'], changed['dedup_window_ms']), (60000, 3600000))
-        for settings in created:
-            self.assertEqual((settings['max_messages'], settings['ttl_ms']), (500, 60000))
-        return [(settings['dedup_window_ms'], settings['priorities']) for settings in created]
-
-    def test_a_program_of_0_1_passes_copied_settings_back(self):
-        found = self.copies_settings(earlier.V0_1, earlier.V0_1.built / 'client/lib/libmailroom.so')
-        self.assertEqual(found, [(0, 0)] * 3)
-
-    def test_a_program_of_0_2_passes_copied_settings_back(self):
-        found = self.copies_settings(earlier.V0_2, '-DPRIORITIES=4', earlier.V0_2.built / 'client/lib/libmailroom.so')
-        self.assertEqual(found, [(3600000, 4)] * 3)
-
-    def test_a_program_of_0_3_passes_copied_settings_back(self):
-        found = self.copies_settings(earlier.V0_3, '-DPRIORITIES=4', earlier.V0_3.built / 'client/lib/libmailroom.so')
-        self.assertEqual(found, [(3600000, 4)] * 3)
-
-    def test_a_program_of_0_4_passes_copied_settings_back(self):
-        found = self.copies_settings(earlier.V0_4, '-DPRIORITIES=4', earlier.V0_4.built / 'client/lib/libmailroom.so')
-        self.assertEqual(found, [(3600000, 4)] * 3)
-
-    def test_a_program_of_0_5_passes_copied_settings_back(self):
-        found = self.copies_settings(earlier.V0_5, '-DPRIORITIES=4', earlier.V0_5.built / 'client/lib/libmailroom.so')
-        self.assertEqual(found, [(3600000, 4)] * 3)
-
-    def test_a_program_of_0_6_passes_copied_settings_back(self):
-        found = self.copies_settings(earlier.V0_6, '-DPRIORITIES=4', earlier.V0_6.built / 'client/lib/libmailroom.so')
-        self.assertEqual(found, [(3600000, 4)] * 3)
-
-    def test_an_object_of_0_1_links_with_the_static_library(self):
-        libraries = harness.run(['pkg-config', '--variable=static_libs',
-                                 harness.BUILD / 'meson-uninstalled/mailroom-uninstalled.pc']).stdout.split()
-        self.assertEqual(self.copies_settings(earlier.V0_1, *libraries), [(0, 0)] * 3)
+        for settings in changed, *created:
+            self.assertEqual([settings[key] for key in ('max_messages', 'ttl_ms', 'dedup_window_ms')],
+                             [500, 60000, 3600000])
+        self.assertEqual([settings['priorities'] for settings in created], [4] * 3)
 
     def test_a_later_program_is_refused_only_what_this_library_does_not_know(self):
         self.run_with_new_library(self.compile('later.c', HEADER, LIBRARY / 'libmailroom.so'))

@@ -129,11 +129,6 @@ class Ensure(harness.Case):
         self.assertEqual([self.ensure(6, user=user) for user in users], ['OK'] * 3)
         self.assertEqual(self.ensure('any', user=self.cluster.user('stranger', '--manage other')), 'DENIED')
 
-    def test_a_node_of_release_0_3_refuses_only_a_stream(self):
-        earlier.V0_3.build()
-        old = self.start(1, program=earlier.V0_3.mailroomd)
-        self.assertEqual([self.ensure(kind, cluster=old) for kind in ('stream', 5, 6)], ['VERSION', 'OK', 'OK'])
-
     def test_the_first_program_starts_after_an_update(self):
         for _ in range(2):
             hello = self.start_page('README.md', 'hello.c')

@@ -125,8 +125,8 @@ class PowerCuts(Heartbeats):
         host.unplug()
         self.assertEqual(self.do('consume @ --count 1 --wait 15s').stdout, 'first\n')
 
-    def expect_idle_worker_to_leave(self, **options):
-        self.cluster = self.start(3, network=self.net, **options)
+    def test_an_idle_worker_leaves_a_lost_node(self):
+        self.cluster = self.start(3, network=self.net)
         self.do('mailbox create @')
         worker = self.worker(timeout_ms=2000, client=self.cluster['n1'], prefix=self.net.host().prefix)
         self.assertIn(self.cluster['n1'].server, next(worker.stdout))
@@ -135,23 +135,6 @@ class PowerCuts(Heartbeats):
         self.net.power_off(self.cluster['n1'])
         self.assertNotIn(self.cluster['n1'].server, next(worker.stdout))
         self.assertLess(time.monotonic() - began, 5)
-
-    def test_an_idle_worker_leaves_a_lost_node(self):
-        self.expect_idle_worker_to_leave()
-
-    def test_an_idle_worker_leaves_a_lost_node_of_an_earlier_release(self):
-        earlier.V0_5.build()
-        self.expect_idle_worker_to_leave(program=earlier.V0_5.mailroomd)
-
-
-class EarlierNode(Heartbeats):
-    def test_the_client_works_and_warns(self):
-        earlier.V0_5.build()
-        self.cluster = self.start(program=earlier.V0_5.mailroomd)
-        self.assertIn('ignores the heartbeat timeout', self.do(f'{WATCHED} mailbox create @').stderr)
-        worker = self.busy_worker()
-        time.sleep(2 * TIMEOUT_S)
-        self.assertEqual(self.finish(worker), 0)
 
 
 if __name__ == '__main__':

@@ -18,9 +18,9 @@ IGNORED = 'max-deliveries 4, dead-letter failed'
 
 
 class Ensuring(harness.Case):
-    def compile(self, source, release=None):
-        program = self.cluster.folder / f'{source}-{release.version if release else "new"}'
-        include = (release.folder if release else harness.ROOT) / 'client/include'
+    def compile(self, source):
+        program = self.cluster.folder / source
+        include = harness.ROOT / 'client/include'
         if not program.exists():
             harness.run(['cc', '-I', include, '-o', program, *earlier.with_new_library()['LD_PRELOAD'].split(),
                          ABI / f'{source}.c', '-L', earlier.NEW_LIBRARY, '-lmailroom'])
@@ -147,64 +147,17 @@ class OneRelease(Ensuring):
         self.assertEqual(self.ensure('ttl 1h max-messages 6'), 'max-messages 6')
 
 
-class TwoReleases(Ensuring):
-    def setUp(self):
-        super().setUp()
-        earlier.V0_5.build()
-
+class OldData(Ensuring):
     def test_an_update_from_before_the_upgrade_raises_nothing(self):
+        earlier.V0_5.build()
         self.cluster = self.start(program=earlier.V0_5.mailroomd)
-        self.ensure('max-messages 5')
-        self.do('mailbox update @ --max-messages 7')
-        self.assertEqual(self.ensure(f'max-messages 5 {JOBS}'), IGNORED)
-        self.begin_trial()
+        self.do('mailbox create @ --max-messages 5', 'mailbox update @ --max-messages 7')
+        self.cluster['n1'].program = harness.MAILROOMD
+        self.cluster.restart()
         for step in 'cluster status', 'cluster finish-upgrade':
             self.do(step)
             self.assertEqual(self.ensure(f'max-messages 5 {JOBS}'), IGNORED)
         self.assertEqual(self.counted(), 2)
-
-    def begin_trial(self):
-        self.cluster['n1'].program = harness.MAILROOMD
-        self.cluster['n1'].restart()
-        self.cluster.wait()
-
-    def test_a_refusal_names_the_setting_that_needs_the_upgrade(self):
-        def expect_refusals():
-            command = [self.compile('by_name'), 'ensure', self.name, *f'{JOBS} isolate-retries 10s'.split()]
-            texts = [harness.run(command, env=self.cluster.environment() | earlier.with_new_library()).stdout]
-            for change in f'create {self.name} --isolate-retries 10s', 'update other --ttl 1h --isolate-retries 0s':
-                texts.append(self.cluster.cli(f'mailbox {change}', check=False).stderr)
-            for text in texts:
-                with self.subTest(text=text):
-                    self.assertRegex(text, 'isolate-retries.*the upgrade is not finished.*finish-upgrade')
-
-        self.cluster = self.start(program=earlier.V0_5.mailroomd)
-        self.do('mailbox create other')
-        expect_refusals()
-        self.begin_trial()
-        expect_refusals()
-        self.assertEqual(self.ensure(JOBS), '')
-
-    def test_a_setting_that_needs_the_upgrade_raises_no_alert_during_the_trial(self):
-        self.cluster = self.start(program=earlier.V0_5.mailroomd)
-        self.ensure(JOBS)
-        self.begin_trial()
-        settings = f'{JOBS} isolate-retries 10s'
-        self.assertEqual(self.ensure(settings), 'isolate-retries 10s')
-        self.assertEqual(self.ensure(f'{settings} ttl 1h'), 'ttl 1h, isolate-retries 10s')
-        self.assertIn('asked for ttl 1h, but', harness.until(self.events)[0])
-        self.assertEqual(self.counted(), 1)
-        self.do('cluster finish-upgrade')
-        harness.until(lambda: self.ensure(settings) and self.counted() > 1, 'the alert after the trial')
-
-    def test_the_earlier_library_reads_a_mailbox_with_a_record_of_updates(self):
-        self.cluster = self.start()
-        self.ensure('max-messages 5')
-        self.do('mailbox update @ --max-messages 7')
-        env = self.cluster.environment() | {'LD_LIBRARY_PATH': str(earlier.V0_5.built / 'client/lib')}
-        result = harness.run([self.compile('ensures', earlier.V0_5), self.name, '6'], env=env, input='')
-        self.assertEqual(result.stdout.split()[1], 'OK')
-        self.assertEqual(self.cluster.json('mailbox show', self.name, program=earlier.V0_5.mailroom)['max_messages'], 7)
 
 
 if __name__ == '__main__':

@@ -10,7 +10,6 @@ import pika
 
 import harness
 import earlier
-import trials
 from harness import until
 
 
@@ -199,16 +198,6 @@ class Choice(Case):
         self.send('lost', mailbox='missing')
         self.assertEqual(self.outcome(), 'lost: NOT_FOUND not')
         self.answer(self.ask('next'))
-
-    def test_replies_are_stored_during_a_trial(self):
-        earlier.V0_5.build()
-        self.begin(1, program=earlier.V0_5.mailroomd)
-        self.channel.connection.close()
-        trials.run_as(self.serving, harness.MAILROOMD)
-        self.connect()
-        self.assertEqual(self.durability(self.ask('first')), 'written')
-        self.cluster.cli(trials.FINISH)
-        self.await_reply_in_memory()
 
 
 class Failures(Case):

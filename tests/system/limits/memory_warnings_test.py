@@ -4,7 +4,6 @@
 import json
 
 import harness
-import earlier
 from harness import until
 from logins import definitions, hashed, login
 
@@ -90,25 +89,15 @@ class MemoryWarnings(harness.Case):
         until(lambda: node.metric('mailroom_backlog_memory_bytes') < before - MIB, 'the merges')
         self.assertNotIn('could merge', ''.join(self.texts()))
 
-    def fill_small_node_with_ids(self, program):
-        """Only n3 is small. Returns its warning, as a node with room shows it."""
-        self.cluster = self.start(3, lambda node: SMALL if node.name == 'n3' else {'failure': SMALL['failure']},
-                                  start=False)
-        self.cluster['n3'].program = program
-        self.cluster.start()
+    def test_a_follower_that_is_fuller_than_the_others(self):
+        """Only n3 is small. A node with room shows its warning."""
+        self.cluster = self.start(3, lambda node: SMALL if node.name == 'n3' else {'failure': SMALL['failure']})
         for i in range(4):
             self.do(f'mailbox create ids{i} --dedup-window 24h', f'publish ids{i} x --id a --count 100000')
         texts = until(lambda: self.texts(self.cluster['n1'].json('cluster status')), 'a warning')
         self.assertEqual(len(texts), 1)
         self.assertIn('the backlog memory of node n3', texts[0])
-        return texts[0]
-
-    def test_a_follower_that_is_fuller_than_the_others(self):
-        self.assertRegex(self.fill_small_node_with_ids(harness.MAILROOMD), r'backlogs: ids\d \(\w+, mostly dedup ids')
-
-    def test_a_node_of_release_0_6(self):
-        earlier.V0_6.build()
-        self.fill_small_node_with_ids(earlier.V0_6.mailroomd)
+        self.assertRegex(texts[0], r'backlogs: ids\d \(\w+, mostly dedup ids')
 
 
 if __name__ == '__main__':

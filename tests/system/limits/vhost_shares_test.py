@@ -8,7 +8,6 @@ import signal
 from pika import spec
 
 import harness
-import earlier
 import lean
 from harness import until
 
@@ -158,28 +157,6 @@ class Backlog(Tenants):
         self.do(f'publish {elsewhere} x')
         self.expect_working('b')
         self.do('vhost update a --max-bytes none', f'publish {replicated} x')
-
-    def test_shares_begin_after_the_upgrade(self):
-        earlier.V0_4.build()
-        self.cluster = self.start(3, SMALL, program=earlier.V0_4.mailroomd)
-
-        def upgrade(node):
-            node.program = harness.MAILROOMD
-            node.restart()
-            self.cluster.wait()
-
-        upgrade(self.cluster['n3'])
-        self.do('vhost create a --max-bytes 2GiB', 'vhost create b')
-        replicated = self.create_where(lambda node: node != 'n3', 'vh.a.q')
-        reason, part = self.fill(self.create_where(lambda node: node == 'n3', 'vh.a.x', '--durability none'))
-        self.assertEqual(reason, 'memory-full')
-        self.assertGreater(part, 0.99)
-        until(lambda: self.reason(replicated) == 'memory-full', 'the reason')
-        upgrade(self.cluster['n1'])
-        upgrade(self.cluster['n2'])
-        until(lambda: self.do('cluster finish-upgrade'))
-        until(lambda: self.reason(replicated) == 'vhost-full', 'the share')
-        self.expect_working('b')
 
 
 class Declarations(Tenants):

@@ -181,30 +181,15 @@ class Alone(harness.Case):
         self.assertEqual(len(cluster.consume('vh.a.q', 3)), 3)
         cluster.cli('definitions apply -', input='{"vhosts": {"a": {"max-queues": 3}}, "mailboxes": ["vh.a.s"]}')
 
-    def test_hosts_work_beside_an_earlier_release_and_get_records_after_it(self):
+    def test_hosts_of_release_0_3_get_records(self):
         earlier.V0_3.build()
-        cluster = self.start(3, tls=True, start=False)
-        old, node = cluster['n1'], cluster['n2']
-        old.program = earlier.V0_3.mailroomd
-        cluster.start()
-        self.assertEqual(api(old, 'PUT', 'vhosts/old')[0], 201)
-        body = dict(description='text', default_queue_type='classic')
-        self.assertEqual([api(node, 'PUT', f'vhosts/{v}', body)[0] for v in ('old', 'new', 'gone')], [204, 201, 201])
-        self.assertEqual(api(node, 'POST', 'bindings/gone/e/amq.topic/e/amq.fanout', {})[0], 201)
-        cluster.user('ruled', '--publish vh.gone.*')
-        for line in ('mailbox create vh.gone.q', 'mailbox create vh.used.q', 'policy set p . --ttl 1s --vhost gone'):
-            cluster.cli(line)
-        self.assertEqual([api(node, 'DELETE', 'vhosts/gone')[0] for _ in 'ab'], [204, 404])
-        self.assertNotIn('gone', node.cli('definitions export').stdout)
-        self.assertIn('upgraded', node.cli('vhost update old --max-queues 1', check=False).stderr)
-        for one in (old, node):
-            one.cli('definitions apply -', input='{"vhosts": [{"name": "/", "metadata": {"description": "text"}}]}')
-            self.assertCountEqual([host['name'] for host in api(one, 'GET', 'vhosts')[1]], ['/', 'new', 'old', 'used'])
-        old.program = harness.MAILROOMD
-        old.restart()
-        harness.until(lambda: cluster.cli('cluster finish-upgrade'), 'the end of the trial')
+        cluster = self.start(1, tls=True, program=earlier.V0_3.mailroomd)
+        self.assertEqual(api(cluster['n1'], 'PUT', 'vhosts/old')[0], 201)
+        cluster.cli('mailbox create vh.used.q')
+        cluster['n1'].program = harness.MAILROOMD
+        cluster.restart()
         cluster.cli('vhost update old --max-queues 1')
-        self.assertEqual(names(cluster), ['/', 'new', 'old', 'used'])
+        self.assertEqual(names(cluster), ['/', 'old', 'used'])
         self.assertNotIn('mailroom.vhost', cluster.cli('exchange list').stdout)
 
 

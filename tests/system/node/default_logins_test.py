@@ -175,7 +175,7 @@ class Alone(OneContainer):
         self.restart(variables(user='guest'), LOADS, export('shop'))
         self.assertEqual(self.users()['guest'], edited['guest'])
 
-    def test_a_folder_of_the_earlier_release(self):
+    def test_a_folder_of_release_0_6(self):
         old = earlier.V0_6
         old.build()
         settings = LOADS + 'default_users.app.password = first'
@@ -188,9 +188,6 @@ class Alone(OneContainer):
         self.restart(variables('second'), settings, export('boss'))
         self.assertEqual(self.users(), edited)
         self.connect('boss', 'second').close()
-        self.install(old.folder / 'deploy/image', old.mailroomd, old.mailroom)
-        self.restart(variables(), settings, export('boss'))
-        self.connect('boss', 'first').close()
 
 
 class InACluster(Engine):

@@ -10,7 +10,6 @@ import pika
 import proton
 
 import harness
-import earlier
 import network
 from logins import ALL, definitions, hashed, login
 
@@ -105,13 +104,6 @@ class Identities(harness.Case):
     def test_changes_at_the_same_time_all_succeed(self):
         self.assertEqual(change_together(self.cluster), [12, 8])
 
-    def test_an_earlier_client_keeps_limits_and_obeys_them(self):
-        earlier.V0_3.build()
-        user, old = self.cluster.user('limited'), earlier.V0_3.mailroom
-        self.cluster.cli('user update limited --max-connections 0')
-        self.cluster.cli('user update limited --observe', program=old)
-        self.assertIn('limit (0)', self.cluster.cli('mailbox list', user=user, program=old, check=False).stderr)
-
     def test_a_dry_run_sees_the_size_of_all_users(self):
         large = dict(permissions=[dict(vhost=f'h{i}', read='a' * 4000) for i in range(270)])
         result = self.cluster.cli('definitions apply --dry-run -', input=json.dumps(dict(users=dict(large=large))),
@@ -134,23 +126,6 @@ class OwnClusters(harness.Case):
                      f'https://{node.address}:{node.admin_port}/api/v1/user'])
         wrong = login('near', cluster.admin.secret)
         self.assertEqual(node.http('/api/v1/user', user), node.http('/api/v1/user', wrong))
-
-    def test_beside_a_node_of_the_earlier_release(self):
-        earlier.V0_3.build()
-        cluster = self.start(2, tls=True, start=False)
-        new, old = cluster.nodes
-        old.program = earlier.V0_3.mailroomd
-        cluster.start()
-        self.assertEqual(change_together(cluster), [12, 8])
-        for node in cluster.nodes:
-            self.assertIn('upgrade', node.cli('user update shared --max-channels 1', check=False).stderr)
-        file = definitions([dict(hashed('app'), limits={'max-connections': 1})], [('app', '/', *ALL)])
-        self.assertIn('its limits', new.json('definitions apply -', input=file)['not_carried_over'][0])
-        with new.pika(login('app')) as connection:
-            harness.until(lambda: new.json('user show app')['keys'][0]['label'].count('.') == 1, 'a key for the hash')
-            new.cli('definitions apply -', input=file)
-            connection.channel().queue_declare('still-connected')
-        harness.until(lambda: new.json('user list') == old.json('user list'), 'equal users')
 
 
 if __name__ == '__main__':

@@ -9,7 +9,6 @@ import pika
 import proton.utils
 
 import harness
-import earlier
 from logins import ALL, definitions, hashed, login
 
 
@@ -166,13 +165,6 @@ class Imported(harness.Case):
         self.expect(None, '/', [(406, *message)])
         self.expect(login('shovel'), '/', [(0, *message)])
         self.expect(self.cluster.user('mover', '--publish * --impersonate'), '/', [(0, *message)])
-
-    def test_an_earlier_client_lists_users_and_cannot_spoil_them(self):
-        earlier.V0_2.build()
-        self.apply([hashed('kept', tags='administrator'), hashed('a@b')], [('kept', '/', *ALL)])
-        old = dict(program=earlier.V0_2.mailroom)
-        self.assertFalse(self.cluster.json('user show kept', **old)['admin'])
-        self.assertIn('release 0.3', self.cluster.cli('user update kept --observe', check=False, **old).stderr)
 
 
 if __name__ == '__main__':

@@ -175,13 +175,13 @@ class Changes(harness.Case):
         wait_until_local(node)
         self.assertEqual(node.metric('mailroom_sessions_plain'), 0)
 
-    def test_restarts_and_an_upgrade_from_0_3_and_back(self):
-        earlier.V0_3.build()
-        cluster = self.start(tls=True, program=earlier.V0_3.mailroomd, config=lambda node: {
+    def test_restarts_and_an_upgrade_from_the_last_release_and_back(self):
+        earlier.LAST.build()
+        cluster = self.start(tls=True, program=earlier.LAST.mailroomd, config=lambda node: {
             'upgrade_from': node.cluster.folder, 'processes': {'gateway': 1, 'amqp': 1}})
         node = cluster['n1']
         shutil.copy(harness.MAILROOMD, cluster.folder / 'next')
-        shutil.copy(earlier.V0_3.mailroomd, cluster.folder / 'previous')
+        shutil.copy(earlier.LAST.mailroomd, cluster.folder / 'previous')
         channels = []
         for binary in 'next', 'previous', 'next':
             channels.append(node.pika().channel())
@@ -190,8 +190,6 @@ class Changes(harness.Case):
                 round_trip(channel)
             until(lambda: sum(c['protocol'] != 'native' for c in node.json('connection list')['connections'])
                   == len(channels), 'the controller to reach all old processes')
-        for of_0_3 in channels[::2]:
-            of_0_3.connection.close()
         for role in 'gateway', 'shard', 'controller', 'admin':
             node.kill(role)
             cluster.wait()

@@ -5,7 +5,6 @@
 import pika
 
 import harness
-import earlier
 
 
 def all_rights(*patterns):
@@ -41,15 +40,6 @@ class Apart(harness.Case):
         self.expect_denied(web, 'exchange create vh.billing.x --type fanout')
         self.assertNotIn('vh.billing.cards', self.listed(web))
         self.assertEqual(self.cluster.cli('mailbox peek vh.billing.cards', user=everywhere).stdout, 'private\n')
-
-    def test_an_earlier_client_neither_sees_nor_removes_such_a_right(self):
-        earlier.V0_2.build()
-        program = earlier.V0_2.mailroom
-        self.cluster.user('narrow', '--consume /narrow* --publish plain')
-        self.assertIn('plain', self.cluster.cli('user show narrow', program=program).stdout)
-        self.assertIn('release 0.3', self.cluster.cli('user update narrow --observe', program=program,
-                                                      check=False).stderr)
-        self.cluster.cli('user delete narrow', program=program)
 
     def test_generated_names_belong_to_their_user(self):
         rights = all_rights('amq.*', 'reply.*', 'calls')

@@ -16,7 +16,6 @@ import proton.handlers
 import proton.reactor
 
 import harness
-import earlier
 import two_sites
 
 
@@ -84,13 +83,6 @@ class Standby(harness.Case):
             self.sites.cli('publish q text')
             self.assertEqual(self.sites.json('site status')['own'], 'east')
         self.assertEqual(self.sites.cli('completion words -- site switch w').stdout, 'west\n')
-
-    def test_an_earlier_library_finds_the_active_site(self):
-        earlier.V0_3.build()
-        for _ in range(6):
-            self.sites.cli('publish q text', program=earlier.V0_3.mailroom)
-        self.assertEqual(self.west.cli('--timeout 500ms publish q text', program=earlier.V0_3.mailroom,
-                                       check=False).returncode, 3)
 
     def test_only_administrators_switch_and_promote(self):
         path = self.sites.folder / 'watcher.credentials'

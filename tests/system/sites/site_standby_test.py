@@ -8,7 +8,6 @@ import signal
 import time
 
 import harness
-import earlier
 import two_sites
 
 PATIENT = {'failure': {'timeout': '3s'}}
@@ -101,21 +100,6 @@ class Follow(harness.Case):
             harness.until(lambda: text in third.log(), text)
             third.kill()
         self.assertEqual([node['site'] for node in status(first)['nodes']], ['east', 'west'])
-
-    def test_a_standby_waits_for_the_end_of_the_upgrade(self):
-        earlier.V0_3.build()
-        cluster = self.start(1, tls=True, config=PATIENT, program=earlier.V0_3.mailroomd)
-        first, standby = cluster['n1'], cluster.add({'site': 'west'}, start=False)
-        first.program = standby.program = harness.MAILROOMD
-        standby.start()
-        harness.until(lambda: "its release has no 'site'" in standby.log(), 'the first reason')
-        first.configure({'site': 'east'})
-        first.restart()
-        harness.until(lambda: "cannot join: 'site' is set" in standby.log(), 'the second reason')
-        self.assertEqual(len(status(first)['nodes']), 1)
-        self.assertIn('no effect until the upgrade is finished', warnings(first))
-        first.cli('cluster finish-upgrade')
-        harness.until(lambda: [node['site'] for node in status(first)['nodes']] == ['east', 'west'], 'both sites')
 
     def test_initial_nodes_are_at_one_site(self):
         cluster = self.start(2, tls=True, start=False, config=lambda node: {'site': f'at-{node.name}'})

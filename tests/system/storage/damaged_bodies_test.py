@@ -190,9 +190,9 @@ class Holes(harness.Case):
         until(lambda: cluster.cli('mailbox recover q --from n1 --accept-loss'), 'the recovery')
         self.assertEqual(bodies(cluster.consume('q', len(TEXTS) + 1)), TEXTS + ['last'])
 
-    def check_repair_by(self, release):
-        release.build()
-        cluster = self.fill(program=release.mailroomd)
+    def test_a_leader_of_the_last_release_repairs_a_follower(self):
+        earlier.LAST.build()
+        cluster = self.fill(program=earlier.LAST.mailroomd)
         cluster.restart()
         node = next(node for node in cluster.nodes if node is not cluster.leader('q'))
         node.stop()
@@ -202,12 +202,6 @@ class Holes(harness.Case):
         self.await_log(node, 'q/0: the replica on this node can read its log again')
         places(node, label(3))
         self.expect_all()
-
-    def test_a_leader_of_0_5_repairs_a_follower(self):
-        self.check_repair_by(earlier.V0_5)
-
-    def test_a_leader_of_0_6_repairs_a_follower(self):
-        self.check_repair_by(earlier.V0_6)
 
     def test_a_replica_that_has_lost_a_record_keeps_the_rest(self):
         harness.allow('n1 .*/0 damaged')

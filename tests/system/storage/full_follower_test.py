@@ -1,7 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """One full node of three is no worse than a dead one, while the others have clear room."""
 import harness
-import earlier
 import network
 import small_disks
 from harness import until
@@ -98,20 +97,6 @@ class FullFollower(harness.Case):
         self.expect_refusal(cluster, 'q')
         self.assertEqual(cluster.consume('q', 1)[0]['body'], 'first')
         await_caught_up(cluster, 'q', cluster['n3'])
-
-    def test_no_follower_is_passed_before_the_upgrade_is_finished(self):
-        earlier.V0_4.build()
-        cluster = small_disks.start(self, 64, 64, 64, program=earlier.V0_4.mailroomd)
-        cluster.cli('mailbox create q')
-        for node in cluster.nodes:
-            node.program = harness.MAILROOMD
-        cluster.restart()
-        cluster.cli('publish q first')
-        await_caught_up(cluster, 'q', cluster['n3'])
-        self.fill(cluster['n3'], 3 * MIB)
-        self.expect_refusal(cluster, 'q')
-        until(lambda: cluster.cli('cluster finish-upgrade'), 'the end of the trial')
-        until(lambda: cluster.cli('publish q x'), 'a publish')
 
 
 if __name__ == '__main__':

@@ -81,8 +81,9 @@ class FullNode(harness.Case):
         node.kill()
         small_disks.fill(node)
         harness.allow('n3 events/0 erased')  # n3 may need the room of its outdated copy
-        node.program = harness.MAILROOMD
-        node.start()
+        for one in cluster.nodes:
+            one.program = harness.MAILROOMD
+        cluster.restart()
         small_disks.await_caught_up(cluster, 'events', node)
         until(lambda: cluster.cli('publish events x'), 'room')
 

@@ -171,10 +171,10 @@ class Single(Machines):
         self.expect_suspect(node)
 
     def test_kills_between_releases_are_no_power_cuts(self):
-        earlier.V0_6.build()
-        node, = self.form(1, program=earlier.V0_6.mailroomd)
+        earlier.LAST.build()
+        node, = self.form(1, program=earlier.LAST.mailroomd)
         self.fill()
-        for program, body in (harness.MAILROOMD, 'three'), (earlier.V0_6.mailroomd, 'four'):
+        for program, body in (harness.MAILROOMD, 'three'), (earlier.LAST.mailroomd, 'four'):
             node.kill()
             node.program = program
             node.start()
@@ -182,7 +182,8 @@ class Single(Machines):
         self.expect_messages('three', 'four')
         self.expect_no_alarm(node)
 
-    def power_cut_under(self, release):
+    def test_power_cut_after_going_back_to_the_last_release(self):
+        release = earlier.LAST
         release.build()
         node, = self.form(1, program=release.mailroomd)
         self.fill()
@@ -197,18 +198,6 @@ class Single(Machines):
         boot(node)
         self.expect_suspect(node)
         self.expect_messages('three', 'four')
-
-    def test_power_cut_after_going_back_to_0_6(self):
-        self.power_cut_under(earlier.V0_6)
-
-    def test_power_cut_after_going_back_to_0_5(self):
-        self.power_cut_under(earlier.V0_5)
-
-    def test_power_cut_after_going_back_to_0_4(self):
-        self.power_cut_under(earlier.V0_4)
-
-    def test_power_cut_after_going_back_to_0_3(self):
-        self.power_cut_under(earlier.V0_3)
 
 
 class Three(Machines):

@@ -155,18 +155,6 @@ class StoppedPartitions(Damage):
         self.expect(without(4))
         self.await_counts(without_leader=0, under_replicated=0)
 
-    def test_release_0_5_is_compared_and_protected(self):
-        earlier.V0_5.build()
-        n1, n2, n3 = self.fill(program=earlier.V0_5.mailroomd)
-        self.damage({n1: [1], n2: [2]})
-        self.cluster.controller()
-        n3.program = harness.MAILROOMD
-        n3.start()
-        until(lambda: self.recover(n1, '', 2, via=n3).count('damaged') == 2, 'the comparison')
-        self.assertIn('node n3 has a better copy', self.recover(n1, code=1, via=n3, program=earlier.V0_5.mailroom))
-        until(lambda: n1.cli('mailbox recover q --from n3 --accept-loss'), 'the recovery')
-        self.expect(TEXTS)
-
     def test_a_missing_consent_is_a_usage_error_even_without_a_cluster(self):
         result = self.start(start=False).cli('--json --timeout 200ms mailbox recover q --from n1', check=False)
         self.assertEqual(result.returncode, 2)
@@ -290,7 +278,7 @@ class UnreadableBatches(Damage):
     def test_a_single_node(self):
         self.check_single_node()
 
-    def test_a_single_node_whose_upgrade_is_not_finished(self):
+    def test_a_single_node_with_data_of_release_0_5(self):
         earlier.V0_5.build()
         self.check_single_node(program=earlier.V0_5.mailroomd)
 

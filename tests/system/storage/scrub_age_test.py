@@ -73,13 +73,12 @@ class AgeAcrossRestarts(harness.Case):
         self.expect_after_restart(day=30, age=0)
         self.expect_after_restart(day=32, age=2)
 
-    def test_the_age_begins_with_each_upgrade_from_0_6(self):
+    def test_the_age_begins_with_the_upgrade_from_0_6(self):
         earlier.V0_6.build()
         self.node.kill()
         shutil.rmtree(self.node.data)
-        for day in 0, 30:
-            self.restart(day, program=earlier.V0_6.mailroomd)
-            self.expect_after_restart(day=day + 30, age=0)
+        self.restart(0, program=earlier.V0_6.mailroomd)
+        self.expect_after_restart(day=30, age=0)
 
 
 if __name__ == '__main__':

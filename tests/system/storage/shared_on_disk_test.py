@@ -57,16 +57,13 @@ class SharedOnDisk(harness.Case):
                 got = {until(lambda: channel.basic_get(queue, auto_ack=True)[2], 'a message') for _ in bodies}
                 self.assertTrue(got == set(bodies), queue)
 
-    def test_sharing_begins_after_the_trial(self):
+    def test_a_journal_of_release_0_4_begins_to_share(self):
         earlier.V0_4.build()
         node = self.start(program=earlier.V0_4.mailroomd)['n1']
         declare(node)
+        before = fan_out(node)
         run_as(node, harness.MAILROOMD)
-        during = fan_out(node)
-        run_as(node, earlier.V0_4.mailroomd)
-        self.expect(node, during)
-        run_as(node, harness.MAILROOMD)
-        node.cli('cluster finish-upgrade')
+        self.expect(node, before)
         until(lambda: stored(node, fan_out(node)) == 1, 'a shared body')
 
     def test_replicas_repair_a_damaged_body(self):

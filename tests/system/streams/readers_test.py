@@ -127,12 +127,8 @@ class Faults(Case):
         cluster.cli('mailbox create kept --retain 1h --partitions 3')
         publish(cluster, 'kept', 1000)
         for node in cluster.nodes:
-            self.refused(node, 'consume kept --from first --count 1', 'upgrade')
             node.program = harness.MAILROOMD
-            node.restart()
-            cluster.wait()
-            self.refused(node, 'consume kept --from first --count 1', 'upgrade')
-        cluster.cli('cluster finish-upgrade')
+        cluster.restart()
         self.assertFalse(any(message['redelivered'] for message in cluster.consume('kept', 1000)))
         create(cluster, 's')
         publish(cluster, 's', 1000)

@@ -10,7 +10,6 @@ from pathlib import Path
 from pika.exceptions import ChannelClosedByBroker
 
 import harness
-import earlier
 
 STREAM, HOUR_MS = {'x-queue-type': 'stream'}, 3600000
 
@@ -165,12 +164,6 @@ class Limits(harness.Case):
             return 'memory' in result.stderr and result.stderr
         self.assertIn('lower --retain', harness.until(refusal, 'a refusal', 5 * harness.PATIENCE))
         cluster.cli('publish jobs a')
-
-    def test_an_earlier_release_gets_no_stream(self):
-        earlier.V0_3.build()
-        cluster = self.start(program=earlier.V0_3.mailroomd)
-        self.assertRegex(cluster.cli('mailbox create log --stream', check=False).stderr, 'release|upgrade')
-        self.assertEqual(cluster.json('mailbox list')['mailboxes'], [])
 
     def test_a_tenant_pays_for_its_history(self):
         cluster = self.start()

@@ -173,20 +173,17 @@ class Cap(Case):
 
 
 class Upgrade(Case):
-    def test_an_earlier_policy_holds_after_the_trial(self):
+    def test_a_policy_of_release_0_4_holds(self):
         earlier.V0_4.build()
         self.cluster = self.start(1, program=earlier.V0_4.mailroomd)
         node, = self.cluster.nodes
         self.create()
-        for node.program in harness.MAILROOMD, earlier.V0_4.mailroomd, harness.MAILROOMD:
-            self.do('policy delete @ --operator', check=False)
-            self.do(SET_CAP)
-            self.publish(FIT)
-            node.stop()
-            self.cluster.start()
-        until(lambda: self.do('cluster finish-upgrade'))
+        self.do(SET_CAP)
+        self.publish(3 * FIT)
+        node.program = harness.MAILROOMD
+        self.cluster.restart()
         self.assert_waits()
-        self.assertIn('mailbox-full', self.do('--json explain @', program=earlier.V0_4.mailroom, check=False).stdout)
+        self.assertIn('mailbox-full', self.do('--json explain @', check=False).stdout)
         self.assertEqual(self.read(3 * FIT), [BODY] * 3 * FIT)
         self.publish(1)
 

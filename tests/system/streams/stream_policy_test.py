@@ -142,13 +142,6 @@ class Rules(Case):
         self.assertEqual(self.retention(self.name), (9000, 1024))
         self.assertIn('another policy', self.do('policy set second @ --apply-to streams --retain 1s').stderr)
 
-    def test_a_client_of_release_0_3_keeps_the_key(self):
-        earlier.V0_3.build()
-        self.declare(self.name)
-        self.put(self.name, self.name, {'max-length-bytes': 10**6})
-        self.do('policy set @ @ --max-bytes 1MiB --priority 2', program=earlier.V0_3.mailroom)
-        self.assertEqual(self.retention(self.name), (OWN[0], 1 << 20))
-
     def test_an_import_hands_streams_over_without_a_gap(self):
         for name in 'abc':
             self.lengthened(name)
@@ -207,12 +200,6 @@ class Upgrade(Case):
         warnings = self.cluster.nodes[0].json('cluster status')['warnings']
         return {w['subject'] for w in warnings if w['kind'] == 'retention' and 'save the policy again' in w['text']}
 
-    def upgrade(self, nodes):
-        for node in nodes:
-            node.program = harness.MAILROOMD
-            node.restart()
-            self.cluster.wait()
-
     def assert_everywhere(self, expected, *names):
         for node in self.cluster.nodes:
             self.assertEqual([self.retention(name, node) for name in names], [expected] * len(names))
@@ -223,23 +210,14 @@ class Upgrade(Case):
         for name in 'saved', 'imported', 'outranked':
             self.declare(name)
             self.put(name, f'^{name}')
-        held = {'saved', 'saved.trial', 'imported', 'outranked'}
-
-        self.upgrade(self.cluster.nodes[:1])
-        self.declare('saved.trial')
         self.declare('plain')
-        self.put('saved', '^saved')
-        self.assertRaisesRegex(harness.Failed, 'finish-upgrade', self.put, 'plain', '^plain')
-        with self.assertRaisesRegex(harness.Failed, 'finish-upgrade'):
-            self.apply(queues=[queue('new')], policies=[policy('new', '^new')])
-        self.put('plain', '^plain', {'max-age': '1m'})
-        self.assert_everywhere((60000, OWN[1]), 'plain')
-        self.assert_everywhere(OWN, *held)
-        self.assertEqual(self.warned(), held)
-        self.assertEqual(self.effective('saved'), {'max-age': '3600s', 'max-length-bytes': 2000})
+        held = {'saved', 'imported', 'outranked'}
 
-        self.upgrade(self.cluster.nodes[1:])
-        harness.until(lambda: self.do('cluster finish-upgrade'))
+        for node in self.cluster.nodes:
+            node.program = harness.MAILROOMD
+        self.cluster.restart()
+        self.assert_everywhere(OWN, *held)
+        self.assertEqual(self.effective('saved'), {'max-age': '3600s', 'max-length-bytes': 2000})
         event = "policy 'imported' gives a longer one: save the policy again"
         harness.until(lambda: any(event in node.log() for node in self.cluster.nodes), 'the event')
         self.cluster.restart()

@@ -5,7 +5,6 @@
 import json
 
 import harness
-import earlier
 from harness import until
 
 OFFSET = 'x-stream-offset'
@@ -232,33 +231,6 @@ class Failover(Case):
             queue = get()
             self.assertEqual((len(queue['members']), queue['message_stats']['publish']), (3, 10))
             self.assertGreaterEqual(queue['message_bytes'], 10)
-
-
-class EarlierLeader(Case):
-    shared = dict(count=3, start=False)
-
-    def setUp(self):
-        earlier.V0_4.build()
-        for node in self.cluster.nodes[1:]:
-            node.program = earlier.V0_4.mailroomd
-        super().setUp()
-
-    def test_readers_are_listed_without_a_lag(self):
-        self.do('cluster balance pause')
-        for name in 'a', 'b', 'c', 'd':
-            self.do(f'mailbox create {name} --stream --replicas 1', f'subscription create {name} billing')
-        self.name = next(name for name in 'abcd' if self.cluster.leader(name) is not self.node)
-        self.publish(2)
-        channel = self.stalled_reader()
-        reader, = self.partition()['reader_list']
-        self.assertEqual((reader['client'][:5], reader['lag']), ('snail', None))
-        self.assertNotIn('skipped', self.top())
-        self.do(f'subscription delete {self.name} billing')
-        until(lambda: self.top()['published_per_s'] is None, 'an unknown rate')
-        self.do(f'subscription create {self.name} billing')
-        channel.close()
-        self.cluster.leader(self.name).kill()
-        until(lambda: [q['state'] for q in self.queues().values()] == ['down'] * 2, 'stream and subscription as down')
 
 
 if __name__ == '__main__':

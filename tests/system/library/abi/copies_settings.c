@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* Copies the settings of a mailbox and passes them back. It is compiled with the header of a release, and
- * calls only functions of 0.1.0. */
+/* Copies the settings of a mailbox and passes them back. It is compiled with the header of the last release. */
 #include <mailroom.h>
 #include <stdio.h>
 #include <string.h>
@@ -17,9 +16,7 @@ static int pass_back(mr_client *client, const char *mailbox, const char *end, mr
     *copy = *info->settings;
     mr_info_free(info);
     copy->ttl_ms = 60000;
-#ifdef PRIORITIES
-    copy->priorities = PRIORITIES;
-#endif
+    copy->priorities = 4;
     if (mr_mailbox_update(client, mailbox, MR_UPDATE_TTL, copy, 60000, &error) != MR_OK ||
         mr_mailbox_create(client, name, copy, 60000, &error) != MR_OK ||
         mr_mailbox_update(client, name, MR_UPDATE_TTL | MR_UPDATE_MAX_MESSAGES, copy, 60000, &error) != MR_OK)
