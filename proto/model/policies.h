@@ -69,13 +69,10 @@ static inline bool policy_is_for_queues(const struct policy *p) {
 void policy_init(struct policy *p, const char *vhost, const char *name, bool of_operator);
 /* A policy that is not typed has its target in its flags. */
 uint32_t policy_flags_of(enum policy_target target);
-enum policy_target policy_target_of(uint32_t flags);
 /* Makes the policy typed. The definition gives the settings that the policy does not have yet. As in
  * RabbitMQ, the policy is not for a type of queue that lacks one of its keys. */
 struct wrong_argument policy_define(struct policy *p, enum policy_target target, struct arguments definition);
-/* After policy_define, which leaves out the keys of late arguments. The first function returns the settings
- * of such keys that the policy lacks. The second adds those that a cluster of this level allows. */
-uint32_t policy_unused_fields(const struct policy *p);
+/* policy_define leaves out the keys of late arguments. This adds those that a cluster of this level allows. */
 void policy_use_late_keys(struct policy *p, unsigned level);
 /* ERR_INVALID. It does not check the pattern. */
 enum err policy_check(const struct policy *p, struct err_detail *detail);
