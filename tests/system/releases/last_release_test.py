@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """This build works with the nodes, the library and the command line of the last release, in both directions."""
 
+import subprocess
+
 import proton
 
 import harness
@@ -162,7 +164,7 @@ class Programs(upgrading.Case):
         examples = LAST.built / 'client/examples'
         for cluster, name, env in self.pairs:
             cluster.cli(f'mailbox create asks.{name}')
-            cluster.spawn([examples / 'example-reply', f'asks.{name}'], env=env)
+            cluster.spawn([examples / 'example-reply', f'asks.{name}'], env=env, stderr=subprocess.DEVNULL)
             reply = harness.run([examples / 'example-request', f'asks.{name}', 'four'],
                                 env={**cluster.environment(), **env})
             self.assertEqual(reply.stdout, '4 bytes\n')

@@ -16,7 +16,7 @@ from upgrading import FINISH, LAST_LEVEL, await_level, await_may_go, finish, lev
 
 LAST, BEFORE = earlier.LAST, earlier.ALL[-2]
 ADVICE = f"upgrade all nodes to {LAST.version} and run its 'mailroom {FINISH}', or stop all nodes"
-EXIT_CONFIG = 78
+EXIT_TIMEOUT, EXIT_CONFIG = 3, 78
 
 
 class Unfinished(frozen.Cluster):
@@ -105,7 +105,7 @@ class Refusals(harness.Case):
     def test_this_library(self):
         for line in 'publish @ refused', 'consume @ --count 1', 'mailbox delete @', 'cluster status', FINISH:
             refusal = self.do('--json ' + line, program=harness.MAILROOM, check=False)
-            self.assertEqual(refusal.returncode, 1, line)  # 3 would be a timeout
+            self.assertEqual(refusal.returncode, 1, line)
             self.assertIn(ADVICE, refusal.stderr, line)
         self.expect_no_change()
 
@@ -126,13 +126,19 @@ class Innocent(harness.Case):
             node.program = harness.MAILROOMD
         first.start()  # without a majority, the data keep their level
         client = first.background('publish held waited', program=harness.MAILROOM, stderr=subprocess.PIPE)
-        self.assertIn('yet', client.stderr.readline())
+        impatient = first.cli('--timeout 2s mailbox list', program=harness.MAILROOM, check=False)
+        self.assertEqual(impatient.returncode, EXIT_TIMEOUT, impatient.stderr)
         self.assertEqual((client.poll(), level(first)), (None, LAST_LEVEL - 1))
         cluster['n2'].start()
         self.assertEqual(client.wait(harness.PATIENCE), 0, client.stderr.read())
         cluster.start()
         await_level(cluster, LAST_LEVEL)
-        self.expect_service(cluster['n3'], 'waited')
+        with first.pika() as connection:  # the node's own processes have waited too
+            channel = connection.channel()
+            channel.confirm_delivery()
+            channel.basic_publish('', 'held', 'by AMQP')
+        self.assertEqual(first.http('/api/queues/%2F/held')[0], 200)
+        self.expect_service(cluster['n3'], 'waited', 'by AMQP')
         finish(cluster)
 
     def test_a_node_that_has_missed_the_end_of_the_upgrade_catches_up(self):

@@ -107,7 +107,11 @@ class Trial(upgrading.Case):
         restart(n1, 'next')
         restart(n2, 'next')
         self.refused(n1, FINISH, 'n3 runs an earlier release')
-        self.refused(n3, FINISH, 'n3 runs an earlier release')
+        if cluster.controller() is n3:  # as the leader, it would know of no upgrade
+            n3.kill()
+            cluster.controller()
+            cluster.start()
+        self.refused(n3, FINISH, 'the connected node runs an earlier release')
         connection = n3.pika()
         switch(n3, 'next')
         self.refused(n1, FINISH, '--close-connections')
