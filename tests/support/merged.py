@@ -48,10 +48,6 @@ def publish(cluster, queue, first=0, end=COUNT, properties=lambda number: {}):
             connection.await_confirms()
 
 
-def memory(node):
-    return node.metric('mailroom_backlog_memory_bytes')
-
-
 def ballast_on(node):
     """Returns a new mailbox whose bodies stay in this node's memory."""
     for _ in range(30):
