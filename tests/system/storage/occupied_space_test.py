@@ -95,6 +95,7 @@ class OccupiedSpace(harness.Case):
                 self.expect_true_report()
             self.cut_power()
         self.assertTrue(all(link.read_bytes() == content for link, content in linked.items()))
+        self.cluster.start()
         self.expect_messages(2000)
 
     def test_files_of_0_6_leave_no_surplus_after_reclaiming(self):

@@ -268,6 +268,7 @@ class UnreadableBatches(Damage):
     def check_single_node(self, **options):
         node, = self.fill(1, **options)
         node.program = harness.MAILROOMD
+        self.cluster.restart()
         self.cool()
         self.lose([node], 3, 6)
         self.assertEqual(self.partition()['state'], 'damaged')
