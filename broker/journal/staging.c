@@ -195,18 +195,6 @@ void journal_staged_checked(struct journal *j, const struct journal_location *at
     }
 }
 
-bool journal_can_reuse(const struct journal *j, const struct journal_location *batch) {
-    const struct partition *p = partition_find(&j->state, batch->partition);
-    uint64_t epoch = 0;
-    if (!p)
-        return false;
-    const struct slot *slot = partition_slot(p, batch->index, &epoch);
-    if (is_batch(&j->state, slot, epoch, batch))
-        return true;
-    slot = live_find(p->staging.open ? &p->staging.earlier : &p->staging.batches, batch->index, &epoch);
-    return is_batch(&j->state, slot, epoch, batch);
-}
-
 bool journal_has_staged(const struct journal *j, uint64_t partition) {
     const struct partition *p = partition_find(&j->state, partition);
     return p && p->staging.batches.count;

@@ -45,8 +45,6 @@ enum staged_state journal_staged_from(const struct journal *j, uint64_t partitio
 enum err journal_locate_staged(const struct journal *j, uint64_t partition, uint64_t index,
                                struct journal_location *out);
 void journal_staged_checked(struct journal *j, const struct journal_location *at, bool readable);
-/* Whether journal_stage will find a record of this batch. */
-bool journal_can_reuse(const struct journal *j, const struct journal_location *batch);
 bool journal_has_staged(const struct journal *j, uint64_t partition);
 /* A staged batch is not written yet, or has become unreadable. */
 bool journal_misses_staged(const struct journal *j, uint64_t partition);

@@ -152,14 +152,6 @@ void replication_chunk(uint64_t partition, const struct replica_chunk *a, Mr__Ch
     out->state_bytes = a->state_bytes;
     out->needed = a->needed;
     out->may_empty = a->may_empty;
-    out->is_batch = a->is_batch;
-    out->batch_index = a->batch.index;
-    out->batch_epoch = a->batch.epoch;
-    out->batch_type = a->batch.type;
-}
-
-struct body *replication_chunk_body(const struct replica_chunk *a) {
-    return a->is_batch ? a->batch.body : a->state;
 }
 
 void replication_read_chunk(const Mr__Chunk *m, struct body *body, struct replica_chunk *out) {
@@ -175,11 +167,7 @@ void replication_read_chunk(const Mr__Chunk *m, struct body *body, struct replic
                                   .state_bytes = m->state_bytes,
                                   .needed = m->needed,
                                   .may_empty = m->may_empty,
-                                  .is_batch = m->is_batch};
-    if (m->is_batch)
-        out->batch = (struct entry){m->batch_index, m->batch_epoch, (uint8_t)m->batch_type, body};
-    else
-        out->state = body;
+                                  .state = body};
 }
 
 void replication_chunk_reply(uint64_t partition, const struct replica_chunk_reply *a, Mr__ChunkReply *out) {

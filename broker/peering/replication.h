@@ -28,7 +28,6 @@ bool replication_read_append_reply(const Mr__AppendReply *m, struct replica_appe
 
 void replication_chunk(uint64_t partition, const struct replica_chunk *a, Mr__Chunk *out);
 /* The body of its frame; takes no reference. */
-struct body *replication_chunk_body(const struct replica_chunk *a);
 void replication_read_chunk(const Mr__Chunk *m, struct body *body, struct replica_chunk *out);
 
 void replication_chunk_reply(uint64_t partition, const struct replica_chunk_reply *a, Mr__ChunkReply *out);

@@ -69,9 +69,6 @@ struct snapshot_send {
     bool requested; /* SNAPSHOT was emitted, and the reply is pending */
     uint64_t base_index, base_epoch;
     struct body *state;
-    uint64_t *live;
-    size_t live_count;
-    uint64_t states; /* number of chunks with state; the batches follow */
     uint64_t total;  /* the number after the last one */
     uint64_t next;   /* number of the next chunk to send */
     uint64_t done;   /* chunks below this number are stored there */
@@ -163,9 +160,8 @@ struct snapshot_receive {
     uint64_t next;          /* number of the expected chunk */
     uint64_t confirmed;     /* chunks below this number were confirmed */
     uint64_t ack, ack_mark; /* chunks below `ack` are stored when ack_mark is written */
-    uint64_t mark;          /* of the latest STAGE or INSTALL */
+    uint64_t mark;          /* of the latest PIECE or INSTALL */
     struct encoder state;
-    uint64_t newest;              /* without a list: the index of the latest batch */
     uint64_t offer, list_bytes, state_bytes; /* as in the chunks */
     bool needed, may_empty;       /* as in the latest chunk */
     uint64_t until;               /* as in the replies */
@@ -389,14 +385,12 @@ usec_t peer_deadline(const struct peer *p);
 void snapshot_send_start(struct peer *p, struct replica_effects *fx);
 void snapshot_send_free(struct snapshot_send *g);
 void snapshot_send_pump(struct replica *r, struct peer *p, usec_t now, struct replica_effects *fx);
-void snapshot_send_fetched(struct replica *r, struct peer *p, const struct entry *entries, size_t count,
-                           usec_t now, struct replica_effects *fx);
+void snapshot_send_fetched(struct peer *p, const struct entry *entries, size_t count, struct replica_effects *fx);
 
 /* Sends everything again that the peer has not confirmed. */
 void snapshot_send_rewind(struct peer *p);
 struct replica_chunk *snapshot_send_chunk(struct replica *r, struct peer *p, usec_t now, struct replica_effects *fx);
 /* Whether a fetch of the batches from `from` to `to` should also take the next one. */
-bool snapshot_fetch_reaches(uint64_t from, uint64_t to, uint64_t next);
 
 /* ---- snapshot_listed.c ---- */
 

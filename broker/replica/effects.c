@@ -25,7 +25,6 @@ void fx_epoch(struct replica_effects *fx, enum replica_effect_type type, uint64_
 static void drop(struct replica_effect *e) {
     switch (e->type) {
     case REPLICA_WRITE:
-    case REPLICA_STAGE:
     case REPLICA_RESENT:
     case REPLICA_APPLY:
         body_drop(e->entry.body);
@@ -36,7 +35,7 @@ static void drop(struct replica_effect *e) {
         free(e->append.entries);
         break;
     case REPLICA_SEND_CHUNK:
-        body_drop(e->chunk.is_batch ? e->chunk.batch.body : e->chunk.state);
+        body_drop(e->chunk.state);
         break;
     case REPLICA_LIST:
     case REPLICA_PIECE:

@@ -329,7 +329,6 @@ size_t replica_transfer_bytes(const struct replica *r) {
     for (size_t i = 0; i < r->peers_count; i++) {
         const struct snapshot_send *out = &r->peers[i].snapshot_send;
         sum += size_of(out->state) + size_of(out->list) + size_of(out->fetched);
-        sum += out->live_count * sizeof *out->live;
     }
     return sum;
 }

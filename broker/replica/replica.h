@@ -13,7 +13,7 @@
  * replica_stored() with this mark. The replica holds back every reply that confirms something
  * (appended, sealed, committed, activated) until the mark that it depends on is stored, so SEND
  * effects can always be sent at once. Each effect for the journal increases the mark: WRITE, TRUNCATE,
- * PROMISE, MARK_*, STAGE, PIECE, INSTALL, EMPTY.
+ * PROMISE, MARK_*, PIECE, INSTALL, EMPTY.
  *
  * Bodies. An EPOCH entry has none (NULL); all others have one.
  *
@@ -45,7 +45,7 @@ enum {
     REPLICA_FIRST_RETRY_US = 20000,    /* the same for the first append of a new log */
     REPLICA_PROBE_BYTES_MAX = 65536,   /* bodies in a probe, which may have to be sent again */
     REPLICA_COPYING_US = 60000000,     /* interval of REPORT_COPYING */
-    REPLICA_CHUNK_BYTES_MAX = 65536,   /* in one chunk of a snapshot, unless that is a whole batch */
+    REPLICA_CHUNK_BYTES_MAX = 65536,   /* in one chunk of a snapshot */
     REPLICA_IDLE_US = 10000,           /* a commit index that no append has carried is sent after this time */
     REPLICA_TRAIL_US = 5000,           /* see replica_options.trailing */
     REPLICA_STANDBY_TRAIL_US = 50000,  /* the same for the standby copy, to save bytes on its link */
@@ -199,17 +199,14 @@ struct replica_seal_reply {
  * A listed snapshot is one sequence of bytes: the list of its live batches (batch_list.h), the state, and the
  * batches. `number` is a position in these. After the list, the peer gets only the bytes that it asks for.
  *
- * The metadata group has no list. There, `number` counts the chunks: the first
- * ones contain the state, then each live batch is a chunk of its own. */
+ * The metadata group has no batches, and so no list. There, `number` counts the chunks of the state. */
 struct replica_chunk {
     member_t from, to;
     uint64_t epoch;
     uint64_t base_index, base_epoch; /* identify the snapshot */
     uint64_t number;                 /* from 0 on */
     bool last;
-    bool is_batch;
-    struct entry batch; /* if is_batch */
-    struct body *state; /* otherwise: the next bytes of the state, or of a listed snapshot */
+    struct body *state; /* the next bytes of the state, or of a listed snapshot */
     uint64_t offer;     /* tells the listed snapshots of an epoch apart; 0: no list */
     uint64_t list_bytes, state_bytes;
     bool needed;    /* see replica_peer_needed */
@@ -239,7 +236,6 @@ struct replica_chunk_reply {
     X(PROMISE)      /* promise, candidate: write them to the journal */                                      \
     X(MARK_DAMAGED) /* damage: write it to the journal; recovery then sets state.damaged until MARK_WHOLE */ \
     X(MARK_WHOLE)   /* journal: the repair is complete, and the log is complete under this boot */           \
-    X(STAGE)        /* entry: write a batch of a snapshot to the journal, without changing the log */        \
     X(RESENT)       /* entry: the log has it already, but may be unable to read it */                        \
     X(LIST)         /* piece: the next bytes of a snapshot's list; see "receiving a listed snapshot" */      \
     X(PIECE)        /* piece: the next bytes of the batches that the owner wants; stage them */              \
@@ -276,7 +272,7 @@ enum replica_effect_type {
 struct replica_effect {
     enum replica_effect_type type;
     union {
-        struct entry entry; /* WRITE, STAGE, RESENT, APPLY; holds a reference to the body */
+        struct entry entry; /* WRITE, RESENT, APPLY; holds a reference to the body */
         uint64_t index;     /* TRUNCATE: last index that is kept */
         struct {
             uint64_t epoch;
@@ -500,10 +496,8 @@ struct replica_snapshot {
     struct body *state;
     struct body *list;    /* of the live batches (batch_list.h) */
     uint64_t batch_bytes; /* their sum */
-    uint64_t *live;       /* for a peer that takes no list: their indexes, ascending */
-    size_t live_count;
 };
-/* The reply to SNAPSHOT, at once or later. Takes references to the bodies, and frees `live`. */
+/* The reply to SNAPSHOT, at once or later. Takes references to the bodies. */
 void replica_snapshot(struct replica *r, member_t peer, const struct replica_snapshot *snapshot);
 /* A peer's link is up, or down: frames in flight are lost. After LEADING, links are assumed to be up,
  * so report those that are down. */

@@ -54,12 +54,18 @@ static void send_from(struct replica *r, struct peer *p, struct body *part, uint
     peer_sent(p, g->next - 1, bytes, now);
 }
 
+/* Neighbouring live batches are fetched together. In a busy mailbox, settlements lie between them. */
+static bool fetch_reaches(uint64_t from, uint64_t to, uint64_t next) {
+    enum { GAP_MAX = 16 };
+    return next <= to + GAP_MAX && next - from < REPLICA_APPEND_ENTRIES_MAX;
+}
+
 /* Fetches neighbouring batches together. In a busy mailbox, settlements lie between them. */
 static void fetch(struct peer *p, struct replica_effects *fx) {
     struct snapshot_send *g = &p->snapshot_send;
     struct list_place place = g->place;
     uint64_t from = place.batch.index, to = from;
-    while (place.end < g->until && place_next(&place) && snapshot_fetch_reaches(from, to, place.batch.index))
+    while (place.end < g->until && place_next(&place) && fetch_reaches(from, to, place.batch.index))
         to = place.batch.index;
     peer_fetch(p, from, to, fx);
 }

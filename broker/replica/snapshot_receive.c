@@ -86,24 +86,12 @@ static bool log_has_stored(const struct replica *r, uint64_t index, uint64_t epo
 
 /* ---- chunks ---- */
 
-static bool add_batch(struct replica *r, const struct replica_chunk *m, struct replica_effects *fx) {
-    struct snapshot_receive *t = &r->snapshot_receive;
-    if (!m->batch.body || m->batch.index <= t->newest || m->batch.index > t->base_index)
-        return false;
-    t->newest = m->batch.index;
-    struct replica_effect *e = fx_journal(r, fx, REPLICA_STAGE);
-    e->entry = m->batch;
-    body_keep(e->entry.body);
-    t->mark = r->mark;
-    return true;
-}
-
 static struct decoder received_state(const struct snapshot_receive *t) {
     return decoder_of(t->state.data + HEADROOM_BYTES, t->state.size - HEADROOM_BYTES);
 }
 
 static bool has_state(const struct snapshot_receive *t) {
-    return t->offer ? t->next >= t->list_bytes + t->state_bytes : t->newest != 0;
+    return t->offer && t->next >= t->list_bytes + t->state_bytes;
 }
 
 struct decoder replica_arriving_state(const struct replica *r) {
@@ -167,7 +155,7 @@ static bool add_state(struct snapshot_receive *t, const struct body *bytes) {
 
 static void add(struct replica *r, const struct replica_chunk *m, struct replica_effects *fx) {
     struct snapshot_receive *t = &r->snapshot_receive;
-    bool good = m->is_batch ? add_batch(r, m, fx) : add_state(t, m->state);
+    bool good = add_state(t, m->state);
     t->next++;
     if (!good)
         refuse(r, fx);

@@ -7,16 +7,13 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/large.h"
+#include "base/minmax.h"
 #include "replica/core.h"
-
-enum { FETCH_GAP_MAX = 16 };
 
 void snapshot_send_free(struct snapshot_send *g) {
     body_drop(g->state);
     body_drop(g->list);
     body_drop(g->fetched);
-    large_free(g->live);
     *g = (struct snapshot_send){0};
 }
 
@@ -36,20 +33,15 @@ void replica_snapshot_head(const struct replica *r, uint64_t base_index, struct 
 
 void replica_snapshot(struct replica *r, member_t peer, const struct replica_snapshot *snapshot) {
     struct peer *p = lead_peer(r, peer);
-    if (!p || p->mode != PEER_SNAPSHOT || !p->snapshot_send.requested) {
-        large_free(snapshot->live);
+    if (!p || p->mode != PEER_SNAPSHOT || !p->snapshot_send.requested)
         return;
-    }
     CHECK(snapshot->base_index <= r->applied && snapshot->base_index >= r->log.base_index);
     struct snapshot_send *g = &p->snapshot_send;
     g->requested = false;
     g->base_index = snapshot->base_index;
     g->base_epoch = replica_epoch_at(r, g->base_index);
     g->state = body_keep(snapshot->state);
-    g->states = (g->state->size + REPLICA_CHUNK_BYTES_MAX - 1) / REPLICA_CHUNK_BYTES_MAX;
-    g->live = snapshot->live;
-    g->live_count = snapshot->live_count;
-    g->total = g->states + g->live_count;
+    g->total = (g->state->size + REPLICA_CHUNK_BYTES_MAX - 1) / REPLICA_CHUNK_BYTES_MAX;
     if (snapshot->list)
         listed_begin(r, g, snapshot);
     r->dirty = true;
@@ -80,41 +72,6 @@ struct replica_chunk *snapshot_send_chunk(struct replica *r, struct peer *p, use
     return m;
 }
 
-bool snapshot_fetch_reaches(uint64_t from, uint64_t to, uint64_t next) {
-    return next <= to + FETCH_GAP_MAX && next - from < REPLICA_APPEND_ENTRIES_MAX;
-}
-
-static struct replica_chunk *send(struct replica *r, struct peer *p, size_t bytes, usec_t now,
-                                  struct replica_effects *fx) {
-    struct snapshot_send *g = &p->snapshot_send;
-    struct replica_chunk *m = snapshot_send_chunk(r, p, now, fx);
-    m->last = g->next + 1 == g->total;
-    peer_sent(p, g->next++, bytes, now);
-    return m;
-}
-
-static void send_batch(struct replica *r, struct peer *p, const struct entry *entry, usec_t now,
-                       struct replica_effects *fx) {
-    struct replica_chunk *m = send(r, p, body_cost(entry->body), now, fx);
-    m->is_batch = true;
-    m->batch = *entry;
-    body_keep(entry->body);
-}
-
-/* The index of the batch in the next chunk; 0: the chunk contains state. */
-static uint64_t next_live(const struct snapshot_send *g) {
-    return g->next < g->states ? 0 : g->live[g->next - g->states];
-}
-
-/* Fetch neighbouring live batches together. In a busy mailbox, settlements lie between them. */
-static void fetch(struct peer *p, struct replica_effects *fx) {
-    const struct snapshot_send *g = &p->snapshot_send;
-    uint64_t i = g->next - g->states, from = g->live[i], to = from;
-    while (++i < g->live_count && snapshot_fetch_reaches(from, to, g->live[i]))
-        to = g->live[i];
-    peer_fetch(p, from, to, fx);
-}
-
 void snapshot_send_pump(struct replica *r, struct peer *p, usec_t now, struct replica_effects *fx) {
     struct snapshot_send *g = &p->snapshot_send;
     if (g->list) {
@@ -122,39 +79,22 @@ void snapshot_send_pump(struct replica *r, struct peer *p, usec_t now, struct re
         return;
     }
     while (!g->requested && g->next < g->total && !p->fetch_from && peer_window_open(r, p, now)) {
-        uint64_t index = next_live(g);
-        const struct slot *slot = index ? log_slot(&r->log, index) : NULL;
-        if (slot) {
-            send_batch(r, p, &(struct entry){index, slot->epoch, slot->type, slot->body}, now, fx);
-        } else if (index) {
-            fetch(p, fx);
-        } else {
-            size_t at = g->next * REPLICA_CHUNK_BYTES_MAX, size = g->state->size - at;
-            if (size > REPLICA_CHUNK_BYTES_MAX)
-                size = REPLICA_CHUNK_BYTES_MAX;
-            send(r, p, size, now, fx)->state = body_slice(g->state, at, size);
-        }
+        size_t at = g->next * REPLICA_CHUNK_BYTES_MAX;
+        size_t size = MIN(g->state->size - at, (size_t)REPLICA_CHUNK_BYTES_MAX);
+        struct replica_chunk *m = snapshot_send_chunk(r, p, now, fx);
+        m->last = g->next + 1 == g->total;
+        m->state = body_slice(g->state, at, size);
+        peer_sent(p, g->next++, size, now);
     }
 }
 
 /* A missing batch was settled by all subscriptions meanwhile: a new snapshot does not contain it. */
-void snapshot_send_fetched(struct replica *r, struct peer *p, const struct entry *entries, size_t count,
-                           usec_t now, struct replica_effects *fx) {
+void snapshot_send_fetched(struct peer *p, const struct entry *entries, size_t count, struct replica_effects *fx) {
     struct snapshot_send *g = &p->snapshot_send;
     if (g->requested || !p->up)
         return;
-    if (count == 0) {
+    if (count == 0 || (g->list && !listed_fetched(g, entries, count)))
         snapshot_send_start(p, fx);
-        return;
-    }
-    if (g->list) {
-        if (!listed_fetched(g, entries, count))
-            snapshot_send_start(p, fx);
-        return;
-    }
-    for (size_t i = 0; i < count && g->next < g->total; i++)
-        if (entries[i].index == next_live(g))
-            send_batch(r, p, &entries[i], now, fx);
 }
 
 static void on_progress(struct replica *r, struct peer *p, const struct replica_chunk_reply *m, usec_t now,

@@ -37,8 +37,6 @@ uint64_t replica_standby_lag(const struct replica *r, uint64_t stored_bytes) {
         return stored_bytes;
     if (p->mode == PEER_SNAPSHOT && g->list)
         return g->total - g->done;
-    if (p->mode == PEER_SNAPSHOT && g->live_count)
-        return stored_bytes - stored_bytes / (g->states + g->live_count) * g->done;
     if (!r->standby_match || r->standby_match < r->log.base_index)
         return stored_bytes;
     return r->commit > r->standby_match

@@ -188,10 +188,6 @@ static void snapshot_step(struct rlog *l, struct draft *d, usec_t now) {
         batch_list_end(&d->list);
         snapshot.list = encoder_body(&d->list);
         snapshot.batch_bytes = d->listed_bytes;
-    } else {
-        snapshot.live = d->live;
-        snapshot.live_count = d->live_count;
-        d->live = NULL;
     }
     replica_snapshot(l->replica, d->peer, &snapshot);
     body_drop(snapshot.state);

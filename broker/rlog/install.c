@@ -39,28 +39,6 @@ void install_begin(struct rlog *l) {
     journal_stage_begin(j, l->id);
 }
 
-struct journal_location install_describe(const struct rlog *l, const struct entry *batch) {
-    return (struct journal_location){.partition = l->id,
-                                     .index = batch->index,
-                                     .epoch = batch->epoch,
-                                     .type = batch->type,
-                                     .bytes = (uint32_t)batch->body->size};
-}
-
-/* Without a list, each batch arrives. So a damaged log, which would have to read its own, writes that. */
-void install_stage(struct rlog *l, const struct entry *entry) {
-    struct journal *j = l->logs->journal;
-    struct journal_location batch = install_describe(l, entry);
-    install_begin(l);
-    journal_stage(j, &batch);
-    enum staged_state state = journal_staged_from(j, l->id, entry->index, &batch);
-    if (state == STAGED_UNCHECKED)
-        journal_staged_checked(j, &batch, false);
-    if (state != STAGED_HELD)
-        journal_write_staged(j, &batch, entry->body);
-    install_count(l, &batch);
-}
-
 void install_count(struct rlog *l, const struct journal_location *batch) {
     struct arrival *a = l->arrival;
     size_t step = l->logs->step;

@@ -119,10 +119,6 @@ static void carry_out(struct rlog *l, const struct replica_effect *e, usec_t now
     case REPLICA_MARK_WHOLE:
         write_whole(l);
         break;
-    case REPLICA_STAGE:
-        holes_fill(l, &e->entry);
-        install_stage(l, &e->entry);
-        break;
     case REPLICA_RESENT:
         holes_fill(l, &e->entry);
         return;

@@ -180,7 +180,7 @@ struct rlogs {
     usec_t (*spent)(void *host);
     uint64_t kept_memory_max; /* for dead batches that are kept for peers; 0: memory is not scarce */
     uint64_t review_weight;   /* 0: RLOG_REVIEW_WEIGHT */
-    bool lists_snapshots;     /* see struct replica_chunk */
+    bool lists_snapshots;     /* false: the logs have no live batches; see struct replica_chunk */
     /* Asks a member for an entry; rlog_hole_answered follows. False: the member is down.
      * NULL: members cannot be asked. */
     bool (*ask)(void *owner, member_t member, struct hole_name name);
@@ -279,8 +279,6 @@ bool rlog_reads_long(const struct rlog *l); /* and it has found more than a mome
 uint64_t rlogs_lack(const struct rlogs *s, uint64_t bytes, enum room_claim claim);
 /* Updates room.used_bytes. Visits each segment. */
 void rlogs_count_used(struct rlogs *s);
-/* Before each chunk of a snapshot without a list. False: decline it. */
-bool rlog_takes_unlisted(struct rlog *l, const struct replica_chunk *m, bool needed);
 /* Releases the batches that are kept for the next snapshot. */
 void rlog_forget_staged(struct rlog *l);
 
@@ -347,13 +345,11 @@ struct rlog_read *rlog_read_new(struct rlog *l, uint64_t from, uint64_t to, memb
                                 void (*done)(struct rlog_read *job, usec_t now));
 void rlog_read_hole(struct rlog *l, uint64_t index, void (*done)(struct rlog_read *job, usec_t now), usec_t now);
 enum { INSTALL_LEAD = 4 }; /* the decoding of a state visits so many batches for each one that is counted */
-struct journal_location install_describe(const struct rlog *l, const struct entry *batch);
 void install_begin(struct rlog *l);
 void install_count(struct rlog *l, const struct journal_location *batch); /* the next one is staged */
 void install_keep_batches(struct rlog *l, uint64_t from); /* before they leave the log */
 void install_empty(struct rlog *l, const struct replica_effect *e);
 void install_pause(struct rlog *l);
-void install_stage(struct rlog *l, const struct entry *batch);
 void install_write(struct rlog *l, const struct replica_effect *e);
 void install_restore(struct rlog *l, const struct replica_effect *e);
 void install_forget(struct rlog *l);

@@ -28,14 +28,10 @@ uint64_t rlogs_lack(const struct rlogs *s, uint64_t bytes, enum room_claim claim
     return wanted > space && !MUTATED(copy_not_admitted) ? wanted - space : 0;
 }
 
-static enum room_claim claim_if(bool needed) {
-    return needed ? ROOM_NEEDED : ROOM_OWED;
-}
-
 /* The copy of an empty partition takes no more than a new mailbox would. */
 enum room_claim room_claim_of(const struct rlog *l, const struct copy_size *size, bool needed) {
     bool is_empty = !size->missing_bytes && size->state_bytes <= EMPTY_STATE_BYTES_MAX;
-    return l->is_optional && !is_empty ? ROOM_OPTIONAL : claim_if(needed);
+    return l->is_optional && !is_empty ? ROOM_OPTIONAL : needed ? ROOM_NEEDED : ROOM_OWED;
 }
 
 uint64_t room_cost(const struct rlog *l, uint64_t bytes) {
@@ -69,20 +65,6 @@ void room_refuse(struct rlog *l, uint64_t takes_bytes, uint64_t lacks_bytes) {
                              .frees_bytes = l->wait.frees_bytes};
     set_wait(l, wait);
     replica_snapshot_refuse(l->replica, wait.lacks_bytes, l->effects);
-}
-
-/* The size of such a snapshot is unknown, so each batch is admitted by itself. */
-bool rlog_takes_unlisted(struct rlog *l, const struct replica_chunk *m, bool needed) {
-    struct journal *j = l->logs->journal;
-    if (!m->is_batch || !m->batch.body)
-        return true;
-    if (journal_misses_staged(j, l->id))
-        return false;
-    struct journal_location batch = install_describe(l, &m->batch);
-    uint64_t lacks = journal_can_reuse(j, &batch) ? 0 : rlogs_lack(l->logs, batch.bytes, claim_if(needed));
-    if (lacks)
-        set_wait(l, (struct room_wait){.lacks_bytes = lacks});
-    return !lacks;
 }
 
 /* The log is emptied only if the copy fits afterwards. The logs of a node share their segments and their

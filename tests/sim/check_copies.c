@@ -244,7 +244,7 @@ static bool writes_missed_batch(struct process *p, const struct partition *at,
                                 const struct replica_effect *e) {
     if (e->type == REPLICA_WRITE && e->entry.type == ENTRY_BATCH)
         return e->entry.index + COPY_CURRENT_ENTRIES <= check_log_at(p, at->id)->applied;
-    return e->type == REPLICA_PIECE || e->type == REPLICA_STAGE;
+    return e->type == REPLICA_PIECE;
 }
 
 void copy_check_effect(struct process *p, const struct partition *at, const struct replica_effect *e) {
@@ -262,10 +262,10 @@ void copy_check_effect(struct process *p, const struct partition *at, const stru
         sim_count(p->sim, RARE_shared_caught_up);
     if (e->type == REPLICA_MARK_DAMAGED && !h->damaged_at)
         h->damaged_at = p->sim->now;
-    if (e->type == REPLICA_LIST)
+    if (e->type == REPLICA_LIST) {
         h->offered_base = e->piece.base_index;
-    if (e->type == REPLICA_LIST || e->type == REPLICA_STAGE)
         h->has_copied = true;
+    }
     if (e->type == REPLICA_MARK_WHOLE)
         h->damaged_at = 0;
     if (e->type == REPLICA_INSTALLED && e->install.base_index) {

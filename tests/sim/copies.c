@@ -184,7 +184,6 @@ static void on_step_fault(struct sim *s, struct event *e) {
 
 static unsigned fault_chance(enum replica_effect_type step) {
     switch (step) {
-    case REPLICA_STAGE:
     case REPLICA_SEND_CHUNK_REPLY:
         return CHUNK_FAULTS_OF_10000;
     case REPLICA_LIST:

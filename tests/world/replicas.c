@@ -35,7 +35,7 @@ struct replica_effect replica_message_copy(const struct replica_effect *e) {
             body_keep(e->append.entries[i].body);
         }
     } else if (e->type == REPLICA_SEND_CHUNK) {
-        body_keep(e->chunk.is_batch ? e->chunk.batch.body : e->chunk.state);
+        body_keep(e->chunk.state);
     }
     return copy;
 }

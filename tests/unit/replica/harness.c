@@ -31,10 +31,6 @@ static void apply(struct harness *h, struct node *n, const struct entry *e) {
     for (size_t i = 0; e->body && i < e->body->size; i++)
         x = (x ^ e->body->data[i]) * 0x100000001b3u;
     m->digest = x * 0x9E3779B97F4A7C15u + e->index;
-    if (e->type == ENTRY_BATCH) {
-        memmove(m->live, m->live + 1, sizeof m->live - sizeof m->live[0]);
-        m->live[LIVE_ENTRIES - 1] = e->index;
-    }
     cr_assert_lt(e->index, LOG_MAX);
     if (e->index > h->committed) {
         cr_assert_eq(e->index, h->committed + 1);
@@ -49,8 +45,6 @@ static void apply(struct harness *h, struct node *n, const struct entry *e) {
 static void machine_encode(const struct machine *m, struct encoder *e) {
     encode_u64(e, m->applied);
     encode_u64(e, m->digest);
-    for (size_t i = 0; i < LIVE_ENTRIES; i++)
-        encode_u64(e, m->live[i]);
 }
 
 /* Splits a checkpoint into the parts of the replica and of the state machine. */
@@ -62,17 +56,7 @@ static void checkpoint_decode(const struct body *b, struct replica_state *state,
         return;
     m->applied = decode_u64(&d);
     m->digest = decode_u64(&d);
-    for (size_t i = 0; i < LIVE_ENTRIES; i++)
-        m->live[i] = decode_u64(&d);
-    cr_assert(!d.failed && decoder_left(&d) == 0 && m->applied == state->base_index);
-}
-
-static size_t live_of(const struct machine *m, uint64_t out[LIVE_ENTRIES]) {
-    size_t count = 0;
-    for (size_t i = 0; i < LIVE_ENTRIES; i++)
-        if (m->live[i])
-            out[count++] = m->live[i];
-    return count;
+    cr_assert(!d.failed && m->applied == state->base_index);
 }
 
 static void installed(struct harness *h, struct node *n, const struct replica_effect *e) {
@@ -100,10 +84,6 @@ static void do_install(struct node *n, const struct replica_effect *e) {
     r->epoch = e->install.base_epoch;
     r->state = body_keep(e->install.state);
     r->keeps_log = e->install.keeps_log;
-    r->live_count = n->disk.staged_count;
-    r->live = xmalloc((r->live_count + 1) * sizeof *r->live);
-    for (size_t i = 0; i < r->live_count; i++)
-        r->live[i] = n->disk.staged[i].index;
     replay(&n->disk, r);
 }
 
@@ -120,11 +100,7 @@ static bool do_journal(struct node *n, struct replica_effect *e) {
     case REPLICA_WRITE:
         journal_entry(n, R_WRITE, &e->entry);
         break;
-    case REPLICA_STAGE:
-        journal_entry(n, R_STAGE, &e->entry);
-        break;
     case REPLICA_UNSTAGE:
-        do_numbered(n, R_UNSTAGE, 0, 0);
         break;
     case REPLICA_TRUNCATE:
         do_numbered(n, R_TRUNCATE, e->index, 0);
@@ -294,7 +270,6 @@ void crash(struct harness *h, member_t id, size_t keep) {
     n->disk = disk_copy(&n->floor);
     for (size_t i = 0; i < n->count; i++)
         replay(&n->disk, &n->journal[i]);
-    entries_cut(n->disk.staged, &n->disk.staged_count, 0);
     for (size_t i = 0; i < h->count; i++) /* its links break */
         if (h->nodes[i].alive) {
             struct replica_effects fx = {0};
@@ -324,7 +299,6 @@ static void cut_disk(struct node *n, size_t entries, bool checkpoint_lost) {
     entries_cut(d->entries, &d->count, entries < d->count ? entries : d->count);
     if (checkpoint_lost) {
         entries_cut(d->entries, &d->count, 0);
-        entries_cut(d->live, &d->live_count, 0);
         body_drop(d->checkpoint);
         d->checkpoint = NULL;
         d->base_index = d->base_epoch = 0;
@@ -439,8 +413,6 @@ void checkpoint(struct harness *h, member_t id) {
     struct record *r = journal(n, R_CHECKPOINT);
     r->number = n->machine.applied;
     r->epoch = replica_epoch_at(n->r, r->number);
-    r->live = xmalloc(LIVE_ENTRIES * sizeof *r->live);
-    r->live_count = live_of(&n->machine, r->live);
     replica_encode(n->r, r->number, &e);
     machine_encode(&n->machine, &e);
     r->state = encoder_body(&e);
@@ -475,13 +447,14 @@ void read_node(struct harness *h, member_t id) {
         member_t peer = n->snapshots[0];
         memmove(n->snapshots, n->snapshots + 1, --n->snapshots_count * sizeof peer);
         struct replica_effects fx = {0};
-        uint64_t *live = calloc(LIVE_ENTRIES, sizeof *live);
         struct encoder e = {0};
         replica_snapshot_head(n->r, n->machine.applied, &e);
         machine_encode(&n->machine, &e);
+        uint8_t *padding = xcalloc(1, h->padding_bytes + 1);
+        encode_raw(&e, padding, h->padding_bytes);
+        free(padding);
         struct body *state = encoder_body(&e);
-        struct replica_snapshot snapshot = {
-            .base_index = n->machine.applied, .state = state, .live = live, .live_count = live_of(&n->machine, live)};
+        struct replica_snapshot snapshot = {.base_index = n->machine.applied, .state = state};
         replica_snapshot(n->r, peer, &snapshot);
         body_drop(state);
         carry_out(h, n, &fx);

@@ -19,7 +19,7 @@
 #include "tests/world/replicas.h"
 #include "tests/world/story.h"
 
-enum { NODES_MAX = 6, LIVE_ENTRIES = 4, READ_ENTRIES = 3, LOG_MAX = 8192 };
+enum { NODES_MAX = 6, READ_ENTRIES = 3, LOG_MAX = 8192 };
 
 /* The journal's state after replaying its records. */
 struct disk {
@@ -29,10 +29,6 @@ struct disk {
     struct body *checkpoint;
     struct entry *entries; /* above the base */
     size_t count, capacity;
-    struct entry *live; /* batches at or below the base */
-    size_t live_count, live_capacity;
-    struct entry *staged;
-    size_t staged_count, staged_capacity;
     bool damaged;
     bool promise_lost;
     bool tail_suspect;
@@ -44,8 +40,6 @@ enum record_type {
     R_PROMISE,
     R_DAMAGED,
     R_WHOLE,
-    R_STAGE,
-    R_UNSTAGE,
     R_CHECKPOINT,
     R_INSTALL
 };
@@ -57,8 +51,6 @@ struct record {
     uint64_t epoch;
     member_t candidate;
     struct body *state;
-    uint64_t *live;
-    size_t live_count;
     bool keeps_log;
     uint64_t mark;
 };
@@ -72,7 +64,6 @@ void record_free(struct record *r);
 struct machine {
     uint64_t applied;
     uint64_t digest;
-    uint64_t live[LIVE_ENTRIES]; /* indexes of the newest batches, 0: none */
 };
 
 struct fetch {
@@ -108,6 +99,7 @@ struct node {
 };
 
 struct harness {
+    size_t padding_bytes; /* of each snapshot, so that it takes several chunks */
     struct node nodes[NODES_MAX];
     size_t count;
     struct replica_options options; /* for all replicas, apart from `self` */

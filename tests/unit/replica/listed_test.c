@@ -84,6 +84,15 @@ STORY(listed, only_the_gap_is_fetched, returned()) {
     cr_assert(seen.fetch_from == FIRST_BATCH + 1 && seen.fetch_to == FIRST_BATCH + 2);
 }
 
+STORY(listed, a_batch_deleted_during_the_transfer_restarts_the_snapshot, returned()) {
+    struct replica_effects fx = {0};
+    offer(h);
+    replica_snapshot_want(node_of(h, 3)->r, 0, BATCH_BYTES, &fx);
+    cr_assert_eq(exchange(h, &fx).fetch_from, FIRST_BATCH);
+    replica_fetched(node_of(h, 1)->r, 3, FIRST_BATCH, NULL, 0, false, h->now, &fx);
+    cr_assert_eq(exchange(h, &fx).effects[REPLICA_SNAPSHOT], 1);
+}
+
 STORY(listed, a_growing_gap_does_not_put_off_the_repeat_of_a_lost_chunk, returned()) {
     struct replica *leader = node_of(h, 1)->r, *peer = node_of(h, 3)->r;
     struct replica_effects fx = {0}, lost = {0};

@@ -6,12 +6,15 @@
 
 #include "harness.h"
 
+enum { CHUNKS = 3, PADDING_BYTES = (CHUNKS - 1) * REPLICA_CHUNK_BYTES_MAX };
+
 static const struct replica_options small = {.synced = true, .cache_bytes = 1};
 
 /* Replica 3 is cut off while the others commit. The leader writes a checkpoint and drops its older
  * entries, so that 3 needs a snapshot. */
 static struct harness *lagging(void) {
     struct harness *h = harness_new(3, &small);
+    h->padding_bytes = PADDING_BYTES;
     first_epoch(h, SET(1, 2, 3));
     propose_some(h, 1, 3);
     run_for(h, USEC_S);
@@ -28,7 +31,7 @@ STORY(transfer, a_replica_behind_the_first_index_gets_a_snapshot, lagging()) {
     run_for(h, 3 * USEC_S);
     expect_agreement(h);
     cr_assert_eq(node_of(h, 3)->effects_seen[REPLICA_INSTALLED], 1);
-    cr_assert_eq(node_of(h, 3)->effects_seen[REPLICA_STAGE], LIVE_ENTRIES);
+    cr_assert_eq(node_of(h, 1)->effects_seen[REPLICA_SEND_CHUNK], CHUNKS);
     cr_assert_eq(replica_base(node_of(h, 3)->r), 16);
     propose_some(h, 1, 2);
     run_for(h, USEC_S);
@@ -64,6 +67,7 @@ STORY(transfer, a_snapshot_is_abandoned_when_the_log_has_caught_up, harness_new(
 STORY(transfer, progress_of_a_learner_is_reported, harness_new(2, &small)) {
     struct replica_record record = first_epoch(h, SET(1));
     struct node *leader = node_of(h, 1);
+    h->padding_bytes = PADDING_BYTES;
     propose_some(h, 1, 12);
     checkpoint(h, 1);
     run_until_idle(h);
@@ -84,6 +88,7 @@ STORY(transfer, progress_of_a_learner_is_reported, harness_new(2, &small)) {
 STORY(transfer, a_snapshot_that_starts_again_is_no_progress, harness_new(2, &small)) {
     struct replica_record record = first_epoch(h, SET(1));
     struct node *leader = node_of(h, 1), *learner = node_of(h, 2);
+    h->padding_bytes = PADDING_BYTES;
     propose_some(h, 1, 12);
     checkpoint(h, 1);
     run_until_idle(h);
@@ -96,7 +101,7 @@ STORY(transfer, a_snapshot_that_starts_again_is_no_progress, harness_new(2, &sma
         crash(h, 2, 0);
         restart(h, 2);
     }
-    cr_assert_geq(learner->effects_total[REPLICA_STAGE], 2 * LIVE_ENTRIES, "it was copied twice");
+    cr_assert_geq(learner->effects_total[REPLICA_INSTALL], 2, "it was copied twice");
     cr_assert_eq(leader->effects_seen[REPLICA_REPORT_COPYING], 1);
 }
 
@@ -132,7 +137,7 @@ STORY(transfer, a_replica_that_installs_a_snapshot_does_not_count_and_delays_sea
     isolate(h, 3, false);
     n->manual_sync = true;
     run_for(h, 1500 * USEC_MS);
-    cr_assert_eq(n->effects_seen[REPLICA_STAGE], LIVE_ENTRIES);
+    cr_assert_eq(n->effects_seen[REPLICA_INSTALL], 1);
     cr_assert_not(replica_counts(n->r));
     h->seal_reply_count = 0;
     seal(h, 3, 9, 0);
@@ -184,27 +189,11 @@ STORY(transfer, a_new_leader_restarts_the_snapshot, lagging()) {
     expect_agreement(h);
 }
 
-/* A batch is settled and deleted during the transfer. */
-STORY(transfer, a_batch_deleted_during_the_transfer_restarts_the_snapshot, lagging()) {
-    node_of(h, 1)->manual_reads = true;
-    isolate(h, 3, false);
-    run_for(h, 1500 * USEC_MS);
-    cr_assert_eq(node_of(h, 1)->snapshots_count, 1);
-    read_node(h, 1);
-    run_until_idle(h);
-    cr_assert_eq(node_of(h, 1)->fetches_count, 1);
-    cr_assert_leq(node_of(h, 1)->fetches[0].from, 16);
-    propose_some(h, 1, 8);
-    checkpoint(h, 1);
-    run_until_idle(h);
-    node_of(h, 1)->manual_reads = false;
-    run_for(h, 5 * USEC_S);
-    expect_agreement(h);
-    cr_assert_geq(node_of(h, 1)->effects_seen[REPLICA_SNAPSHOT], 2);
-}
-
-STORY(transfer, a_leader_with_an_unreadable_entry_leads_on_and_reads_again, lagging()) {
+STORY(transfer, a_leader_with_an_unreadable_entry_leads_on_and_reads_again, harness_new(3, &small)) {
     struct node *leader = node_of(h, 1);
+    first_epoch(h, SET(1, 2, 3));
+    propose_some(h, 1, 15);
+    isolate(h, 3, true);
     propose_some(h, 1, 3);
     leader->unreadable = 18;
     leader->manual_reads = true;
@@ -216,7 +205,7 @@ STORY(transfer, a_leader_with_an_unreadable_entry_leads_on_and_reads_again, lagg
     propose_some(h, 1, 1);
     cr_assert_not(replica_damaged(leader->r));
     cr_assert_eq(commit_of(h, 1), 20);
-    cr_assert_eq(last_of(h, 3), 4);
+    cr_assert_eq(last_of(h, 3), 17);
     leader->unreadable = 0;
     leader->manual_reads = false;
     run_for(h, 5 * USEC_S);

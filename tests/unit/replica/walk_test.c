@@ -464,6 +464,7 @@ static void walk(uint64_t seed) {
     struct replica_options options = {.synced = true, .cache_bytes = random_below(&w, 3) ? 1 : 0};
     options.trailing = seed % 2;
     w.h = harness_new(3 + random_below(&w, 3), &options);
+    w.h->padding_bytes = REPLICA_CHUNK_BYTES_MAX;
     uint64_t voters = 1 + 2 * random_below(&w, w.h->count == 5 ? 3 : 2);
     w.meta = (struct replica_record){.version = 1, .epoch = 1, .leader = 1};
     for (uint64_t i = 0; i < voters; i++)
