@@ -27,7 +27,6 @@ void replication_append_reply(uint64_t partition, const struct replica_append_re
 bool replication_read_append_reply(const Mr__AppendReply *m, struct replica_append_reply *out);
 
 void replication_chunk(uint64_t partition, const struct replica_chunk *a, Mr__Chunk *out);
-/* The body of its frame; takes no reference. */
 void replication_read_chunk(const Mr__Chunk *m, struct body *body, struct replica_chunk *out);
 
 void replication_chunk_reply(uint64_t partition, const struct replica_chunk_reply *a, Mr__ChunkReply *out);

@@ -390,7 +390,6 @@ void snapshot_send_fetched(struct peer *p, const struct entry *entries, size_t c
 /* Sends everything again that the peer has not confirmed. */
 void snapshot_send_rewind(struct peer *p);
 struct replica_chunk *snapshot_send_chunk(struct replica *r, struct peer *p, usec_t now, struct replica_effects *fx);
-/* Whether a fetch of the batches from `from` to `to` should also take the next one. */
 
 /* ---- snapshot_listed.c ---- */
 

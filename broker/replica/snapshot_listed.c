@@ -54,7 +54,6 @@ static void send_from(struct replica *r, struct peer *p, struct body *part, uint
     peer_sent(p, g->next - 1, bytes, now);
 }
 
-/* Neighbouring live batches are fetched together. In a busy mailbox, settlements lie between them. */
 static bool fetch_reaches(uint64_t from, uint64_t to, uint64_t next) {
     enum { GAP_MAX = 16 };
     return next <= to + GAP_MAX && next - from < REPLICA_APPEND_ENTRIES_MAX;
