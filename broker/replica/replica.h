@@ -199,15 +199,15 @@ struct replica_seal_reply {
  * A listed snapshot is one sequence of bytes: the list of its live batches (batch_list.h), the state, and the
  * batches. `number` is a position in these. After the list, the peer gets only the bytes that it asks for.
  *
- * The metadata group has no batches, and so no list. There, `number` counts the chunks of the state. */
+ * The metadata group has no live batches, and so no list. There, `number` counts the chunks of the state. */
 struct replica_chunk {
     member_t from, to;
     uint64_t epoch;
     uint64_t base_index, base_epoch; /* identify the snapshot */
     uint64_t number;                 /* from 0 on */
-    bool last;
-    struct body *state; /* the next bytes of the state, or of a listed snapshot */
-    uint64_t offer;     /* tells the listed snapshots of an epoch apart; 0: no list */
+    bool last;                       /* only without a list */
+    struct body *state;              /* the next bytes of the state, or of a listed snapshot */
+    uint64_t offer;                  /* tells the listed snapshots of an epoch apart; 0: no list */
     uint64_t list_bytes, state_bytes;
     bool needed;    /* see replica_peer_needed */
     bool may_empty; /* a majority without the peer is up, and has everything committed */
@@ -410,7 +410,7 @@ bool replica_empty(struct replica *r, struct replica_effects *fx);
 
 /* Leader: no majority is up, undamaged and has room without this peer. */
 bool replica_peer_needed(const struct replica *r, member_t peer);
-/* Leader: the peer waits as if it had refused a snapshot. Only for a peer that takes listed snapshots. */
+/* Leader: the peer waits as if it had refused a snapshot. Only for a partition. */
 void replica_peer_pass(struct replica *r, member_t peer, usec_t now);
 /* Leader: a waiting peer may have room now. */
 void replica_peer_wake(struct replica *r, member_t peer);
@@ -494,7 +494,7 @@ struct replica_snapshot {
      * have these bytes as `state`: they can be stored as a checkpoint, and read with replica_decode and then the
      * state machine's restore (shard/core/partition.c). */
     struct body *state;
-    struct body *list;    /* of the live batches (batch_list.h) */
+    struct body *list;    /* of the live batches (batch_list.h); NULL in the metadata group */
     uint64_t batch_bytes; /* their sum */
 };
 /* The reply to SNAPSHOT, at once or later. Takes references to the bodies. */

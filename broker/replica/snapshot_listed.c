@@ -6,6 +6,8 @@
 #include "base/minmax.h"
 #include "replica/core.h"
 
+enum { FETCH_GAP_MAX = 16 };
+
 static uint64_t batches_start(const struct snapshot_send *g) {
     return g->list->size + g->state->size;
 }
@@ -55,8 +57,7 @@ static void send_from(struct replica *r, struct peer *p, struct body *part, uint
 }
 
 static bool fetch_reaches(uint64_t from, uint64_t to, uint64_t next) {
-    enum { GAP_MAX = 16 };
-    return next <= to + GAP_MAX && next - from < REPLICA_APPEND_ENTRIES_MAX;
+    return next <= to + FETCH_GAP_MAX && next - from < REPLICA_APPEND_ENTRIES_MAX;
 }
 
 /* Fetches neighbouring batches together. In a busy mailbox, settlements lie between them. */

@@ -155,9 +155,8 @@ static bool add_state(struct snapshot_receive *t, const struct body *bytes) {
 
 static void add(struct replica *r, const struct replica_chunk *m, struct replica_effects *fx) {
     struct snapshot_receive *t = &r->snapshot_receive;
-    bool good = add_state(t, m->state);
     t->next++;
-    if (!good)
+    if (!add_state(t, m->state))
         refuse(r, fx);
     else if (m->last)
         replica_snapshot_install(r, fx);
@@ -214,7 +213,9 @@ void replica_on_chunk(struct replica *r, const struct replica_chunk *m, usec_t n
         resend_progress(r, now);
     if (!has_base && log_has(r, m->base_index, m->base_epoch))
         return; /* the base waits for the disk, and the entries after it are about to be confirmed */
-    if (m->number == 0 && !is_same_snapshot(t, m)) {
+    /* Without a list, a partition would get no batches. The refusal makes the leader begin a listed snapshot. */
+    bool is_acceptable = m->offer || r->config_in_log;
+    if (m->number == 0 && is_acceptable && !is_same_snapshot(t, m)) {
         if (t->open)
             snapshot_receive_abandon(r, fx);
         relay_stop(r);

@@ -4,9 +4,6 @@
  * Chunks are numbered, so after a loss it continues with the first one that is not confirmed. A peer that has
  * restarted refuses the chunk and gets a new snapshot.
  */
-#include <stdlib.h>
-#include <string.h>
-
 #include "base/minmax.h"
 #include "replica/core.h"
 
@@ -41,9 +38,10 @@ void replica_snapshot(struct replica *r, member_t peer, const struct replica_sna
     g->base_index = snapshot->base_index;
     g->base_epoch = replica_epoch_at(r, g->base_index);
     g->state = body_keep(snapshot->state);
-    g->total = (g->state->size + REPLICA_CHUNK_BYTES_MAX - 1) / REPLICA_CHUNK_BYTES_MAX;
     if (snapshot->list)
         listed_begin(r, g, snapshot);
+    else
+        g->total = (g->state->size + REPLICA_CHUNK_BYTES_MAX - 1) / REPLICA_CHUNK_BYTES_MAX;
     r->dirty = true;
 }
 
@@ -78,22 +76,22 @@ void snapshot_send_pump(struct replica *r, struct peer *p, usec_t now, struct re
         listed_pump(r, p, now, fx);
         return;
     }
-    while (!g->requested && g->next < g->total && !p->fetch_from && peer_window_open(r, p, now)) {
-        size_t at = g->next * REPLICA_CHUNK_BYTES_MAX;
-        size_t size = MIN(g->state->size - at, (size_t)REPLICA_CHUNK_BYTES_MAX);
+    while (g->next < g->total && !p->fetch_from && peer_window_open(r, p, now)) {
+        size_t at = g->next * REPLICA_CHUNK_BYTES_MAX, left = g->state->size - at;
+        size_t bytes = MIN(left, REPLICA_CHUNK_BYTES_MAX);
         struct replica_chunk *m = snapshot_send_chunk(r, p, now, fx);
+        m->state = body_slice(g->state, at, bytes);
         m->last = g->next + 1 == g->total;
-        m->state = body_slice(g->state, at, size);
-        peer_sent(p, g->next++, size, now);
+        peer_sent(p, g->next++, bytes, now);
     }
 }
 
 /* A missing batch was settled by all subscriptions meanwhile: a new snapshot does not contain it. */
 void snapshot_send_fetched(struct peer *p, const struct entry *entries, size_t count, struct replica_effects *fx) {
     struct snapshot_send *g = &p->snapshot_send;
-    if (g->requested || !p->up)
+    if (!g->list || !p->up)
         return;
-    if (count == 0 || (g->list && !listed_fetched(g, entries, count)))
+    if (count == 0 || !listed_fetched(g, entries, count))
         snapshot_send_start(p, fx);
 }
 

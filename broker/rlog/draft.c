@@ -20,7 +20,6 @@
 static void begin(struct rlog *l, member_t peer, uint64_t base) {
     struct draft *d = l->draft = xmalloc(sizeof *d);
     *d = (struct draft){.peer = peer, .base = base};
-    d->lists = peer && l->logs->lists_snapshots;
     rlog_announce(l, l->checkpoint_bytes);
     if (peer)
         replica_snapshot_head(l->replica, base, &d->state);
@@ -172,8 +171,9 @@ static bool snapshot_is_due(const struct rlog *l) {
 
 static void snapshot_step(struct rlog *l, struct draft *d, usec_t now) {
     bool complete = encode_part(l, d);
-    if (d->lists)
+    if (l->lists_snapshots)
         list_batches(l, d);
+    CHECK(!d->live_count); /* batches travel only with a list */
     if (!complete)
         return;
     if (l->machine->snapshot_fits &&
@@ -184,7 +184,7 @@ static void snapshot_step(struct rlog *l, struct draft *d, usec_t now) {
         return;
     }
     struct replica_snapshot snapshot = {.base_index = d->base, .state = encoder_body(&d->state)};
-    if (d->lists) {
+    if (l->lists_snapshots) {
         batch_list_end(&d->list);
         snapshot.list = encoder_body(&d->list);
         snapshot.batch_bytes = d->listed_bytes;

@@ -137,6 +137,7 @@ struct rlog *rlog_open(struct rlogs *s, const struct rlog_options *o) {
                        .owner = o->owner,
                        .effects = o->effects,
                        .checkpoint_entries = o->checkpoint_entries,
+                       .lists_snapshots = !o->config_in_log,
                        .check_boot = o->check_boot,
                        .may_have_staged = true,
                        .references = 1};

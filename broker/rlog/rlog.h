@@ -157,6 +157,7 @@ struct rlog {
     member_t *askers;        /* peers that wait for the draft of their snapshot to begin */
     size_t askers_count, askers_capacity;
     bool withholds_snapshots; /* see machine.snapshot_fits */
+    bool lists_snapshots;     /* see struct replica_chunk */
     bool check_boot;
     unsigned references;
     UT_hash_handle hh;
@@ -180,7 +181,6 @@ struct rlogs {
     usec_t (*spent)(void *host);
     uint64_t kept_memory_max; /* for dead batches that are kept for peers; 0: memory is not scarce */
     uint64_t review_weight;   /* 0: RLOG_REVIEW_WEIGHT */
-    bool lists_snapshots;     /* false: the logs have no live batches; see struct replica_chunk */
     /* Asks a member for an entry; rlog_hole_answered follows. False: the member is down.
      * NULL: members cannot be asked. */
     bool (*ask)(void *owner, member_t member, struct hole_name name);

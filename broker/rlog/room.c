@@ -31,7 +31,9 @@ uint64_t rlogs_lack(const struct rlogs *s, uint64_t bytes, enum room_claim claim
 /* The copy of an empty partition takes no more than a new mailbox would. */
 enum room_claim room_claim_of(const struct rlog *l, const struct copy_size *size, bool needed) {
     bool is_empty = !size->missing_bytes && size->state_bytes <= EMPTY_STATE_BYTES_MAX;
-    return l->is_optional && !is_empty ? ROOM_OPTIONAL : needed ? ROOM_NEEDED : ROOM_OWED;
+    if (l->is_optional && !is_empty)
+        return ROOM_OPTIONAL;
+    return needed ? ROOM_NEEDED : ROOM_OWED;
 }
 
 uint64_t room_cost(const struct rlog *l, uint64_t bytes) {

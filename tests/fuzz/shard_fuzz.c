@@ -96,8 +96,9 @@ static void seed_peer(void) {
              .appends = ONE(append, .partition = FOLLOWED, .from = MEMBER, .to = ROLE_SELF, .epoch = 1));
     ROLE_PUT(&e, PEER, confirm);
     encode_u8(&e, PEER);
-    fuzz_put(&e, &NEW(chunk, .partition = FOLLOWED, .from = MEMBER, .to = ROLE_SELF, .epoch = 1)->base,
-             "state", 5);
+    Mr__Chunk *chunk = NEW(chunk, .partition = FOLLOWED, .from = MEMBER, .to = ROLE_SELF, .epoch = 1, .offer = 1,
+                           .list_bytes = 1, .state_bytes = 5);
+    fuzz_put(&e, &chunk->base, "", 1); /* an empty list */
     fuzz_finish(&e);
 }
 

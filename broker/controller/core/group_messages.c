@@ -33,9 +33,8 @@ void group_send(struct controller *c, const struct replica_effect *e) {
         SEND(link, append_replies, .append_replies = &list, .n_append_replies = 1);
     } else if (e->type == REPLICA_SEND_CHUNK && (link = link_to(c, e->chunk.to))) {
         Mr__Chunk m;
-        struct body *body = e->chunk.state;
         replication_chunk(GROUP_PARTITION, &e->chunk, &m);
-        frame_send_chunk(link, &m, &body, 1);
+        frame_send_chunk(link, &m, &e->chunk.state, 1);
     } else if (e->type == REPLICA_SEND_CHUNK_REPLY && (link = link_to(c, e->chunk_reply.to))) {
         Mr__ChunkReply m;
         replication_chunk_reply(GROUP_PARTITION, &e->chunk_reply, &m);

@@ -8,7 +8,11 @@
 
 void disk_free(struct disk *d) {
     entries_cut(d->entries, &d->count, 0);
+    entries_cut(d->live, &d->live_count, 0);
+    entries_cut(d->staged, &d->staged_count, 0);
     free(d->entries);
+    free(d->live);
+    free(d->staged);
     body_drop(d->checkpoint);
     *d = (struct disk){0};
 }
@@ -24,14 +28,21 @@ struct disk disk_copy(const struct disk *d) {
                         .tail_suspect = d->tail_suspect};
     for (size_t i = 0; i < d->count; i++)
         entry_push(&copy.entries, &copy.count, &copy.capacity, &d->entries[i]);
+    for (size_t i = 0; i < d->live_count; i++)
+        entry_push(&copy.live, &copy.live_count, &copy.live_capacity, &d->live[i]);
     return copy;
 }
 
-const struct entry *disk_find(const struct disk *d, uint64_t index) {
-    for (size_t i = d->count; i-- > 0;)
-        if (d->entries[i].index == index)
-            return &d->entries[i];
+static const struct entry *find_entry(const struct entry *items, size_t count, uint64_t index) {
+    for (size_t i = count; i-- > 0;)
+        if (items[i].index == index)
+            return &items[i];
     return NULL;
+}
+
+const struct entry *disk_find(const struct disk *d, uint64_t index) {
+    const struct entry *e = find_entry(d->entries, d->count, index);
+    return e ? e : find_entry(d->live, d->live_count, index);
 }
 
 static void set_checkpoint(struct disk *d, const struct record *r) {
@@ -50,6 +61,35 @@ static void drop_entries_to(struct disk *d, uint64_t index) {
             body_drop(d->entries[i].body);
     }
     d->count = kept;
+}
+
+static void replay_checkpoint(struct disk *d, const struct record *r) {
+    struct entry *live = NULL;
+    size_t count = 0, capacity = 0;
+    for (size_t i = 0; i < r->live_count; i++) {
+        const struct entry *e = disk_find(d, r->live[i]);
+        cr_assert(e, "live batch %lu is not stored", r->live[i]);
+        entry_push(&live, &count, &capacity, e);
+    }
+    entries_cut(d->live, &d->live_count, 0);
+    free(d->live);
+    d->live = live;
+    d->live_count = count;
+    d->live_capacity = capacity;
+    drop_entries_to(d, r->number);
+    set_checkpoint(d, r);
+}
+
+static void replay_install(struct disk *d, const struct record *r) {
+    drop_entries_to(d, r->keeps_log && !d->damaged ? r->number : UINT64_MAX);
+    entries_cut(d->live, &d->live_count, 0);
+    for (size_t i = 0; i < r->live_count; i++) {
+        const struct entry *e = find_entry(d->staged, d->staged_count, r->live[i]);
+        cr_assert(e, "live batch %lu was not staged", r->live[i]);
+        entry_push(&d->live, &d->live_count, &d->live_capacity, e);
+    }
+    entries_cut(d->staged, &d->staged_count, 0);
+    set_checkpoint(d, r);
 }
 
 void replay(struct disk *d, const struct record *r) {
@@ -75,13 +115,17 @@ void replay(struct disk *d, const struct record *r) {
     case R_WHOLE:
         d->damaged = d->promise_lost = d->tail_suspect = false;
         break;
+    case R_STAGE:
+        entry_push(&d->staged, &d->staged_count, &d->staged_capacity, &r->entry);
+        break;
+    case R_UNSTAGE:
+        entries_cut(d->staged, &d->staged_count, 0);
+        break;
     case R_CHECKPOINT:
-        drop_entries_to(d, r->number);
-        set_checkpoint(d, r);
+        replay_checkpoint(d, r);
         break;
     case R_INSTALL:
-        drop_entries_to(d, r->keeps_log && !d->damaged ? r->number : UINT64_MAX);
-        set_checkpoint(d, r);
+        replay_install(d, r);
         break;
     }
 }
@@ -89,4 +133,5 @@ void replay(struct disk *d, const struct record *r) {
 void record_free(struct record *r) {
     body_drop(r->entry.body);
     body_drop(r->state);
+    free(r->live);
 }

@@ -5,6 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "replica/batch_list.h"
+
 static struct record *journal(struct node *n, enum record_type type) {
     xgrow(&n->journal, &n->capacity, n->count + 1, sizeof *n->journal);
     struct record *r = &n->journal[n->count++];
@@ -31,6 +33,10 @@ static void apply(struct harness *h, struct node *n, const struct entry *e) {
     for (size_t i = 0; e->body && i < e->body->size; i++)
         x = (x ^ e->body->data[i]) * 0x100000001b3u;
     m->digest = x * 0x9E3779B97F4A7C15u + e->index;
+    if (e->type == ENTRY_BATCH && !h->options.config_in_log) { /* the metadata group has no live batches */
+        memmove(m->live, m->live + 1, sizeof m->live - sizeof m->live[0]);
+        m->live[LIVE_ENTRIES - 1] = e->index;
+    }
     cr_assert_lt(e->index, LOG_MAX);
     if (e->index > h->committed) {
         cr_assert_eq(e->index, h->committed + 1);
@@ -45,6 +51,8 @@ static void apply(struct harness *h, struct node *n, const struct entry *e) {
 static void machine_encode(const struct machine *m, struct encoder *e) {
     encode_u64(e, m->applied);
     encode_u64(e, m->digest);
+    for (size_t i = 0; i < LIVE_ENTRIES; i++)
+        encode_u64(e, m->live[i]);
 }
 
 /* Splits a checkpoint into the parts of the replica and of the state machine. */
@@ -56,7 +64,17 @@ static void checkpoint_decode(const struct body *b, struct replica_state *state,
         return;
     m->applied = decode_u64(&d);
     m->digest = decode_u64(&d);
+    for (size_t i = 0; i < LIVE_ENTRIES; i++)
+        m->live[i] = decode_u64(&d);
     cr_assert(!d.failed && m->applied == state->base_index);
+}
+
+static size_t live_of(const struct machine *m, uint64_t out[LIVE_ENTRIES]) {
+    size_t count = 0;
+    for (size_t i = 0; i < LIVE_ENTRIES; i++)
+        if (m->live[i])
+            out[count++] = m->live[i];
+    return count;
 }
 
 static void installed(struct harness *h, struct node *n, const struct replica_effect *e) {
@@ -65,6 +83,62 @@ static void installed(struct harness *h, struct node *n, const struct replica_ef
     free((void *)state.epochs);
     cr_assert_leq(n->machine.applied, h->committed);
     cr_assert_eq(n->machine.digest, h->committed_digest[n->machine.applied], "the installed state is wrong");
+}
+
+/* ---- listed snapshots ---- */
+
+static void list_live(const struct node *n, struct replica_snapshot *snapshot) {
+    uint64_t live[LIVE_ENTRIES];
+    size_t count = live_of(&n->machine, live);
+    struct encoder list = {0};
+    struct listed_batch last = {0};
+    for (size_t i = 0; i < count; i++) {
+        const struct entry *e = disk_find(&n->disk, live[i]);
+        cr_assert(e, "live batch %lu is not stored", live[i]);
+        batch_list_add(&list, &last, (struct listed_batch){e->index, e->epoch, (uint32_t)e->body->size, e->type});
+        snapshot->batch_bytes += e->body->size;
+    }
+    batch_list_end(&list);
+    snapshot->list = encoder_body(&list);
+}
+
+static void forget_arriving(struct node *n) {
+    encoder_free(&n->arriving.list);
+    encoder_free(&n->arriving.bytes);
+    n->arriving = (struct arriving){0};
+}
+
+/* Stages the batches that this piece completes. */
+static void stage_piece(struct node *n, const struct body *piece) {
+    struct arriving *a = &n->arriving;
+    struct decoder list = decoder_of(a->list.data, a->list.size);
+    struct listed_batch batch = {0};
+    size_t before = a->bytes.size;
+    encode_raw(&a->bytes, piece->data, piece->size);
+    for (size_t at = 0; batch_list_next(&list, &batch) == BATCH_LIST_BATCH; at += batch.bytes) {
+        if (at + batch.bytes <= before || at + batch.bytes > a->bytes.size)
+            continue;
+        struct entry e = {batch.index, batch.epoch, batch.type, body_copy(a->bytes.data + at, batch.bytes)};
+        journal_entry(n, R_STAGE, &e);
+        body_drop(e.body);
+    }
+}
+
+/* Asks for the rest of the snapshot, or installs the snapshot. */
+static void steer_arriving(struct node *n, struct replica_effects *fx) {
+    const struct arriving *a = &n->arriving;
+    struct replica_offer offer;
+    if (!a->has_list || !replica_offered(n->r, &offer))
+        return;
+    struct decoder list = decoder_of(a->list.data, a->list.size);
+    struct listed_batch batch = {0};
+    uint64_t total = 0;
+    while (batch_list_next(&list, &batch) == BATCH_LIST_BATCH)
+        total += batch.bytes;
+    if (offer.has_state && a->bytes.size == total)
+        replica_snapshot_install(n->r, fx);
+    else
+        replica_snapshot_want(n->r, 0, total, fx);
 }
 
 /* ---- effects ---- */
@@ -84,6 +158,10 @@ static void do_install(struct node *n, const struct replica_effect *e) {
     r->epoch = e->install.base_epoch;
     r->state = body_keep(e->install.state);
     r->keeps_log = e->install.keeps_log;
+    r->live_count = n->disk.staged_count;
+    r->live = xmalloc((r->live_count + 1) * sizeof *r->live);
+    for (size_t i = 0; i < r->live_count; i++)
+        r->live[i] = n->disk.staged[i].index;
     replay(&n->disk, r);
 }
 
@@ -100,7 +178,12 @@ static bool do_journal(struct node *n, struct replica_effect *e) {
     case REPLICA_WRITE:
         journal_entry(n, R_WRITE, &e->entry);
         break;
+    case REPLICA_PIECE:
+        stage_piece(n, e->piece.bytes);
+        break;
     case REPLICA_UNSTAGE:
+        do_numbered(n, R_UNSTAGE, 0, 0);
+        forget_arriving(n);
         break;
     case REPLICA_TRUNCATE:
         do_numbered(n, R_TRUNCATE, e->index, 0);
@@ -136,8 +219,13 @@ static void do_effect(struct harness *h, struct node *n, struct replica_effect *
         return;
     }
     switch (e->type) {
+    case REPLICA_LIST:
+        encode_raw(&n->arriving.list, e->piece.bytes->data, e->piece.bytes->size);
+        n->arriving.has_list = e->piece.ends_list;
+        break;
     case REPLICA_INSTALLED:
         installed(h, n, e);
+        forget_arriving(n);
         break;
     case REPLICA_APPLY:
         apply(h, n, &e->entry);
@@ -177,10 +265,13 @@ static void do_effect(struct harness *h, struct node *n, struct replica_effect *
 }
 
 static void carry_out(struct harness *h, struct node *n, struct replica_effects *fx) {
-    replica_verify(n->r);
-    for (size_t i = 0; i < fx->count; i++)
-        do_effect(h, n, &fx->items[i]);
-    replica_effects_free(fx);
+    do {
+        replica_verify(n->r);
+        for (size_t i = 0; i < fx->count; i++)
+            do_effect(h, n, &fx->items[i]);
+        replica_effects_free(fx);
+        steer_arriving(n, fx);
+    } while (fx->count);
 }
 
 /* ---- life ---- */
@@ -234,6 +325,7 @@ static void node_stop(struct node *n) {
     n->alive = false;
     n->fetches_count = n->snapshots_count = 0;
     n->own_checkpoint = 0;
+    forget_arriving(n);
 }
 
 void harness_free(struct harness *h) {
@@ -270,6 +362,7 @@ void crash(struct harness *h, member_t id, size_t keep) {
     n->disk = disk_copy(&n->floor);
     for (size_t i = 0; i < n->count; i++)
         replay(&n->disk, &n->journal[i]);
+    entries_cut(n->disk.staged, &n->disk.staged_count, 0);
     for (size_t i = 0; i < h->count; i++) /* its links break */
         if (h->nodes[i].alive) {
             struct replica_effects fx = {0};
@@ -299,6 +392,7 @@ static void cut_disk(struct node *n, size_t entries, bool checkpoint_lost) {
     entries_cut(d->entries, &d->count, entries < d->count ? entries : d->count);
     if (checkpoint_lost) {
         entries_cut(d->entries, &d->count, 0);
+        entries_cut(d->live, &d->live_count, 0);
         body_drop(d->checkpoint);
         d->checkpoint = NULL;
         d->base_index = d->base_epoch = 0;
@@ -413,6 +507,8 @@ void checkpoint(struct harness *h, member_t id) {
     struct record *r = journal(n, R_CHECKPOINT);
     r->number = n->machine.applied;
     r->epoch = replica_epoch_at(n->r, r->number);
+    r->live = xmalloc(LIVE_ENTRIES * sizeof *r->live);
+    r->live_count = live_of(&n->machine, r->live);
     replica_encode(n->r, r->number, &e);
     machine_encode(&n->machine, &e);
     r->state = encoder_body(&e);
@@ -453,10 +549,13 @@ void read_node(struct harness *h, member_t id) {
         uint8_t *padding = xcalloc(1, h->padding_bytes + 1);
         encode_raw(&e, padding, h->padding_bytes);
         free(padding);
-        struct body *state = encoder_body(&e);
-        struct replica_snapshot snapshot = {.base_index = n->machine.applied, .state = state};
+        struct replica_snapshot snapshot = {.base_index = n->machine.applied, .state = encoder_body(&e)};
+        if (!h->options.config_in_log && !n->omits_list)
+            list_live(n, &snapshot);
+        n->omits_list = false;
         replica_snapshot(n->r, peer, &snapshot);
-        body_drop(state);
+        body_drop(snapshot.state);
+        body_drop(snapshot.list);
         carry_out(h, n, &fx);
     }
 }
@@ -525,9 +624,9 @@ static bool turn(struct harness *h, struct node *n) {
         busy = true;
     }
     if (replica_dirty(n->r)) {
-        size_t before = h->messages_count;
+        size_t before = h->messages_count + n->snapshots_count;
         pump(h, n->id);
-        busy = busy || h->messages_count > before;
+        busy = busy || h->messages_count + n->snapshots_count > before;
     }
     return busy;
 }

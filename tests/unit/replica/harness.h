@@ -19,7 +19,7 @@
 #include "tests/world/replicas.h"
 #include "tests/world/story.h"
 
-enum { NODES_MAX = 6, READ_ENTRIES = 3, LOG_MAX = 8192 };
+enum { NODES_MAX = 6, LIVE_ENTRIES = 4, READ_ENTRIES = 3, LOG_MAX = 8192 };
 
 /* The journal's state after replaying its records. */
 struct disk {
@@ -29,6 +29,10 @@ struct disk {
     struct body *checkpoint;
     struct entry *entries; /* above the base */
     size_t count, capacity;
+    struct entry *live; /* batches at or below the base */
+    size_t live_count, live_capacity;
+    struct entry *staged;
+    size_t staged_count, staged_capacity;
     bool damaged;
     bool promise_lost;
     bool tail_suspect;
@@ -40,6 +44,8 @@ enum record_type {
     R_PROMISE,
     R_DAMAGED,
     R_WHOLE,
+    R_STAGE,
+    R_UNSTAGE,
     R_CHECKPOINT,
     R_INSTALL
 };
@@ -51,6 +57,8 @@ struct record {
     uint64_t epoch;
     member_t candidate;
     struct body *state;
+    uint64_t *live;
+    size_t live_count;
     bool keeps_log;
     uint64_t mark;
 };
@@ -64,11 +72,18 @@ void record_free(struct record *r);
 struct machine {
     uint64_t applied;
     uint64_t digest;
+    uint64_t live[LIVE_ENTRIES]; /* indexes of the newest batches, 0: none */
 };
 
 struct fetch {
     uint64_t from, to;
     member_t reader;
+};
+
+/* The listed snapshot that a node receives. The node asks for all batches. */
+struct arriving {
+    struct encoder list, bytes;
+    bool has_list;
 };
 
 struct node {
@@ -86,6 +101,8 @@ struct node {
     size_t fetches_count, fetches_capacity;
     member_t *snapshots; /* requested, but not answered */
     size_t snapshots_count, snapshots_capacity;
+    struct arriving arriving;
+    bool omits_list;           /* from its next snapshot, as a leader of release 0.7.0 may */
     uint64_t own_checkpoint;   /* reported when synced */
     uint64_t unreadable;       /* FETCH of this index fails */
     bool manual_sync;          /* only sync_node() syncs */

@@ -539,6 +539,21 @@ Test(replica, voters_are_read_from_the_log_and_survive_a_restart) {
     harness_free(h);
 }
 
+STORY(replica, a_voter_installs_a_snapshot_without_a_list, group(SET(1, 2, 3))) {
+    h->padding_bytes = (size_t)2 * REPLICA_CHUNK_BYTES_MAX;
+    crash(h, 3, 0);
+    propose_some(h, 1, 5);
+    checkpoint(h, 1);
+    run_until_idle(h);
+    replica_shrink_cache(node_of(h, 1)->r, 0);
+    restart(h, 3);
+    run_for(h, 3 * USEC_S);
+    cr_assert_eq(node_of(h, 3)->effects_seen[REPLICA_INSTALLED], 1);
+    cr_assert_eq(node_of(h, 3)->effects_seen[REPLICA_LIST], 0);
+    cr_assert_eq(node_of(h, 1)->effects_seen[REPLICA_SEND_CHUNK], 3);
+    cr_assert_eq(node_of(h, 3)->machine.applied, h->committed);
+}
+
 STORY(replica, a_replica_votes_for_only_one_candidate_in_an_epoch, group(SET(1, 2, 3))) {
     seal(h, 2, 5, 2);
     run_until_idle(h);

@@ -6,7 +6,7 @@
 
 #include "harness.h"
 
-enum { CHUNKS = 3, PADDING_BYTES = (CHUNKS - 1) * REPLICA_CHUNK_BYTES_MAX };
+enum { STATE_CHUNKS = 3, PADDING_BYTES = (STATE_CHUNKS - 1) * REPLICA_CHUNK_BYTES_MAX };
 
 static const struct replica_options small = {.synced = true, .cache_bytes = 1};
 
@@ -31,7 +31,7 @@ STORY(transfer, a_replica_behind_the_first_index_gets_a_snapshot, lagging()) {
     run_for(h, 3 * USEC_S);
     expect_agreement(h);
     cr_assert_eq(node_of(h, 3)->effects_seen[REPLICA_INSTALLED], 1);
-    cr_assert_eq(node_of(h, 1)->effects_seen[REPLICA_SEND_CHUNK], CHUNKS);
+    cr_assert_eq(node_of(h, 3)->disk.live_count, LIVE_ENTRIES);
     cr_assert_eq(replica_base(node_of(h, 3)->r), 16);
     propose_some(h, 1, 2);
     run_for(h, USEC_S);
@@ -45,13 +45,25 @@ STORY(transfer, a_replica_behind_the_first_index_gets_a_snapshot, lagging()) {
     expect_agreement(h);
 }
 
+STORY(transfer, a_partition_refuses_a_snapshot_without_a_list_and_gets_a_listed_one, lagging()) {
+    struct node *leader = node_of(h, 1), *n = node_of(h, 3);
+    leader->omits_list = true;
+    isolate(h, 3, false);
+    run_for(h, 5 * USEC_S);
+    cr_assert_eq(n->disk.live_count, LIVE_ENTRIES);
+    cr_assert_eq(n->effects_seen[REPLICA_INSTALL], 1);
+    cr_assert_eq(leader->effects_seen[REPLICA_SNAPSHOT], 2);
+    expect_agreement(h);
+}
+
 /* An open snapshot would keep the replica from voting and from writing checkpoints. */
 STORY(transfer, a_snapshot_is_abandoned_when_the_log_has_caught_up, harness_new(3, &small)) {
     struct node *n = node_of(h, 3);
     struct replica_effect chunk = {.type = REPLICA_SEND_CHUNK};
     first_epoch(h, SET(1, 2, 3));
     chunk.chunk = (struct replica_chunk){
-        .from = 1, .to = 3, .epoch = 1, .base_index = 3, .base_epoch = 1, .state = body_new(1)};
+        .from = 1, .to = 3, .epoch = 1, .base_index = 3, .base_epoch = 1, .offer = 1, .list_bytes = 2};
+    chunk.chunk.state = body_new(1);
     chunk.chunk.state->data[0] = 0;
     xgrow(&h->messages, &h->messages_capacity, h->messages_count + 1, sizeof chunk);
     h->messages[h->messages_count++] = chunk;
@@ -152,10 +164,14 @@ STORY(transfer, lost_chunks_are_sent_again, lagging()) {
     struct replica_effects fx = {0};
     replica_peer_up(node_of(h, 1)->r, 3, h->now, &fx);
     replica_effects_free(&fx);
-    for (int lost = 0; lost < 6; lost++) {
+    uint64_t lose_from = 0;
+    unsigned lost = 0;
+    for (int round = 0; round < 24; round++) {
         for (int steps = 0; steps < 200; steps++) {
             size_t i = find_message(h, REPLICA_SEND_CHUNK, 1, 3);
-            if (i != SIZE_MAX && h->messages[i].chunk.number % 2 == (unsigned)lost % 2) {
+            if (i != SIZE_MAX && h->messages[i].chunk.state && h->messages[i].chunk.number >= lose_from) {
+                lose_from = h->messages[i].chunk.number + 1;
+                lost++;
                 lose(h, i);
                 break;
             }
@@ -168,6 +184,7 @@ STORY(transfer, lost_chunks_are_sent_again, lagging()) {
         h->now += 2 * REPLICA_RETRY_US;
         tick(h, 1);
     }
+    cr_assert_geq(lost, STATE_CHUNKS + 2, "of the list, the state and the batches");
     while (h->messages_count)
         lose(h, 0);
     run_for(h, 5 * USEC_S);
@@ -497,7 +514,7 @@ STORY(transfer, a_snapshot_does_not_replace_a_log_that_contains_it, harness_new(
     run_for(h, USEC_S);
     struct node *n = node_of(h, 3);
     struct replica_effects fx = {0};
-    struct replica_chunk m = {.from = 1, .to = 3, .epoch = 1, .base_index = 5, .base_epoch = 1};
+    struct replica_chunk m = {.from = 1, .to = 3, .epoch = 1, .base_index = 5, .base_epoch = 1, .offer = 1};
     m.state = body_copy("x", 1);
     replica_on_chunk(n->r, &m, h->now, &fx);
     cr_assert_eq(fx.count, 1);

@@ -170,7 +170,7 @@ static void on_completed(void *host, uint64_t ticket) {
 static void start(struct host *h) {
     struct journal_recovered recovered;
     struct err_detail detail;
-    h->logs = (struct rlogs){.self = h->id, .read = h->read, .lists_snapshots = true};
+    h->logs = (struct rlogs){.self = h->id, .read = h->read};
     cr_assert_eq(journal_open(&(struct journal_options){.disk = mem_disk_disk(h->disk),
                                                         .folder = "j",
                                                         .segment_bytes = MIB,
