@@ -53,7 +53,7 @@ STORY(once, uncommitted_batches_are_refused_at_a_leader_change_and_can_be_retrie
       WORLD(.manual_commit = true)) {
     world_publish(w, 'p', 1, 0, 1);
     world_publish(w, 'p', 2, 1, 1);
-    world_commit(w, 1);
+    world_commit(w, 2); /* with the level */
     world_publish(w, 'p', 2, 1, 1);
     world_fail_over(w, NULL, 0);
     EXPECT(w, "receipt p/1 at 0\nrefused p/2 NOT_LEADER\nrefused p/2 NOT_LEADER\n");
