@@ -10,6 +10,7 @@
 #include <string.h>
 #include <sys/prctl.h>
 #include <sys/signalfd.h>
+#include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -106,6 +107,11 @@ static void end_writer(usec_t patience) {
 }
 
 /* A container or a service kills the writer as soon as the supervisor has ended. */
+static void await_last_lines(void) {
+    log_writer_turn();
+    end_writer(END_WAIT_US);
+}
+
 static void on_fault(int number) {
     end_writer(END_WAIT_US);
     raise(number);
@@ -143,6 +149,7 @@ void log_writer_open(bool takes_over) {
     close(entrance);
     end_writer(0);
     log_writer_turn();
+    atexit(await_last_lines);
     for (size_t i = 0; i < sizeof faults / sizeof faults[0]; i++) {
         struct sigaction old;
         if (sigaction(faults[i], NULL, &old) == 0 && old.sa_handler == SIG_DFL) /* not a sanitizer's */
@@ -163,7 +170,10 @@ void log_writer_pass_on(void) {
     output = -1;
 }
 
-void log_writer_close(void) {
-    log_writer_turn();
-    end_writer(END_WAIT_US);
+FILE *log_writer_stdout(void) {
+    struct stat out;
+    struct stat log;
+    if (fstat(STDOUT_FILENO, &out) != 0 || fstat(output, &log) != 0)
+        return stdout;
+    return out.st_dev == log.st_dev && out.st_ino == log.st_ino ? stderr : stdout;
 }

@@ -10,14 +10,16 @@
 #define MAILROOM_SUPERVISOR_LOG_WRITER_H
 
 #include <stdbool.h>
+#include <stdio.h>
 
-/* takes_over: continue with the pipe of log_writer_pass_on, if there is one, and replace its writer. */
+/* takes_over: continue with the pipe of log_writer_pass_on, if there is one, and replace its writer. At its
+ * exit, the process waits up to two seconds for the last lines to be written. */
 void log_writer_open(bool takes_over);
 /* Once per turn: starts a writer if none runs. */
 void log_writer_turn(void);
 /* Before an exec: restores standard error. The writer goes on for the children that have the pipe. */
 void log_writer_pass_on(void);
-/* Waits up to two seconds for the last lines to be written. */
-void log_writer_close(void);
+/* The stream for standard output: the pipe, if standard output is the same file as the log. */
+FILE *log_writer_stdout(void);
 
 #endif

@@ -92,6 +92,27 @@ class Log(harness.Case):
         self.copy_to_log(reading)
         self.expect_all_lines()
 
+    def test_a_warning_about_the_configuration_does_not_hold_up_the_start(self):
+        reading = self.full_pipe()
+        self.node.env = {'MAILROOMD_UNKNOWN': '1'}
+        self.cluster.start()
+        self.do('mailbox create q')
+        self.copy_to_log(reading)
+        until(lambda: 'warning: ' in self.node.log(), 'the warning')
+
+    def test_the_first_steps_of_a_node_without_a_configuration_hold_up_nothing(self):
+        network.require()
+        reading = self.full_pipe()
+        script = 'ip link set lo up; cd "$(dirname "$0")"; exec "$1" >"$0" 2>&1'
+        self.node.prefix = ['unshare', '--net', 'sh', '-c', script, self.node.folder / 'pipe']
+        self.node.start(wait=False)
+        until(lambda: self.node.pids('gateway'), 'a gateway')
+        inside = ['nsenter', '--net', '--target', str(self.node.process.pid), harness.MAILROOM]
+        for words in ('mailbox', 'create', 'q'), ('node', 'reload', 'n1'):
+            harness.run([*inside, *words], env=self.cluster.plain_environment)
+        self.copy_to_log(reading)
+        until(lambda: 'mailroom is ready: clients connect' in self.node.log(), 'the first steps')
+
     def test_stopped_terminal(self):
         master, terminal = os.openpty()
         self.addCleanup(os.close, terminal)
