@@ -350,6 +350,7 @@ struct controller_process *controller_process_open(struct child *child, int *exi
     c->instance = (uint64_t)loop_wall(p->loop);
     c->run = child_token();
     c->level = mailroom_level;
+    c->folder_level = node_level(p->config);
     node_superseded(p->config, c->superseded, sizeof c->superseded);
     c->checkpoint_entries = PROCESS_CHECKPOINT_ENTRIES;
     if (security_load(&p->security, p->config, "cluster", c->keys, &detail) != ERR_OK ||

@@ -63,7 +63,7 @@ class Refusals(harness.Case):
     def expect_no_change(self):
         cluster = self.cluster
         status = cluster.json('cluster status')
-        self.assertEqual([node['name'] for node in status['nodes']], ['n1', 'n2', 'n3'])
+        self.assertCountEqual([node['name'] for node in status['nodes']], ['n1', 'n2', 'n3'])
         self.assertTrue(status['trial'])
         self.assertEqual([level(node) for node in cluster.nodes], [LAST_LEVEL - 1] * 3)
         self.assertEqual(self.do('definitions export').stdout, self.definitions)
@@ -90,7 +90,7 @@ class Refusals(harness.Case):
         self.assertEqual(refusal.returncode, 1)
         self.assertIn('nothing has changed', refusal.stderr)
         self.assertIn(ADVICE, refusal.stderr)
-        self.assertEqual(node.pids(), pids)
+        until(lambda: node.pids() == pids, 'the end of the process that has checked the binary')
         self.expect_no_change()
 
     def test_an_empty_node_that_joins(self):
@@ -180,6 +180,28 @@ class OldPrograms(harness.Case):
         node.start(wait=False)
         until(lambda: 'too old for this cluster: stop that node, and start it with the release' in node.log(), 'advice')
         self.assertEqual([each['name'] for each in self.cluster['n1'].json('cluster status')['nodes']], ['n1'])
+
+    def test_a_forgotten_node_ends_no_node_whose_data_have_risen(self):
+        cluster = self.start(3, program=BEFORE.mailroomd)
+        first, second, forgotten = cluster.nodes
+        cluster.cli('mailbox create q')
+        for node in cluster.nodes:
+            node.stop()
+        for node in first, second:
+            node.program = harness.MAILROOMD
+            node.start(wait=False)
+        first.cli('publish q one', program=harness.MAILROOM)
+        until(lambda: level(second) == LAST_LEVEL, 'the migration')
+        forgotten.start(wait=False)
+        until(lambda: 'too old for this cluster' in forgotten.log(), 'its refusal')
+        for node in first, second:
+            node.stop()
+        logged = len(first.log())
+        first.start(wait=False)  # without a majority, it cannot replay the end of its log
+        impatient = first.cli('--timeout 6s mailbox list', program=harness.MAILROOM, check=False)
+        self.assertEqual((impatient.returncode, first.process.poll()), (EXIT_TIMEOUT, None), first.log()[logged:])
+        second.start(wait=False)
+        self.assertEqual(bodies(first.consume('q', 1, program=harness.MAILROOM)), ['one'])
 
     def test_this_library_tells_to_upgrade_an_old_cluster(self):
         old = self.start(program=BEFORE.mailroomd)

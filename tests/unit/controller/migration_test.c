@@ -97,3 +97,36 @@ Test(controller_migration, a_node_that_missed_the_end_of_the_last_upgrade_catche
     cr_expect_eq(metadata_level(w->hosts[2].core.metadata), LEVEL_OLDEST);
     world_free(w);
 }
+
+Test(controller_migration, a_node_below_the_oldest_level_keeps_the_data_from_rising) {
+    struct world *w = old_cluster();
+    stop_all(w);
+    for (int i = 0; i < 2; i++) {
+        start_at(w, i, RELEASE_LEVEL);
+        forming_met_oldest(&w->hosts[i].core, "n3");
+    }
+    world_run(w, 5 * USEC_S);
+    for (int i = 0; i < 2; i++) {
+        cr_expect_not_null(strstr(w->hosts[i].failure, "node n3 runs a release before"), "n%d", i + 1);
+        cr_expect_eq(metadata_level(w->hosts[i].core.metadata), OLD, "n%d", i + 1);
+    }
+    world_free(w);
+}
+
+Test(controller_migration, such_a_node_does_not_end_one_that_has_only_missed_the_migration) {
+    struct world *w = old_cluster();
+    stop_all(w);
+    start_at(w, 0, RELEASE_LEVEL);
+    start_at(w, 1, RELEASE_LEVEL);
+    world_run(w, 5 * USEC_S);
+    world_kill(w, 0);
+    world_kill(w, 1);
+    start_at(w, 2, RELEASE_LEVEL);
+    cr_assert_eq(metadata_level(w->hosts[2].core.metadata), OLD);
+    forming_met_oldest(&w->hosts[2].core, "n4");
+    start_at(w, 0, RELEASE_LEVEL);
+    world_run(w, 5 * USEC_S);
+    cr_expect_str_empty(w->hosts[2].failure);
+    cr_expect_eq(metadata_level(w->hosts[2].core.metadata), LEVEL_OLDEST);
+    world_free(w);
+}
