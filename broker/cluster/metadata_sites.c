@@ -125,8 +125,7 @@ void sites_place_node(struct apply *a, struct node_info *info) {
 
 /* Another command may have made this one pointless. */
 void apply_site_name(struct apply *a, const struct command *c) {
-    if (past_has_sites(a->m) && name_valid(c->site.name) &&
-        !metadata_site_size(a->m, c->site.name).nodes)
+    if (past_has_sites(a->m) && name_valid(c->site.name) && !metadata_site_size(a->m, c->site.name).nodes)
         rename_site(a, c->site.former, c->site.name);
 }
 

@@ -2,9 +2,9 @@
 /*
  * The records of virtual hosts, and their limits of queues and bindings.
  *
- * From STORED_VHOST_RECORDS on, every mailbox, exchange, policy and permission is in a host that has a record. The
- * first of them creates the record, and a deletion removes the record last. The limits are exact, because all
- * controllers check them in the order of the log.
+ * From STORED_VHOST_RECORDS on, every mailbox, exchange, policy and permission is in a host that has a
+ * record. The first of them creates the record, and a deletion removes the record last. The limits are exact,
+ * because all controllers check them in the order of the log.
  */
 #include <inttypes.h>
 #include <string.h>

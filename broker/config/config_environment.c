@@ -83,7 +83,8 @@ static bool count_bytes(struct reader *r, const yaml_node_t *node) {
         return false;
     r->value_bytes += node->type == YAML_SCALAR_NODE ? node->data.scalar.length : 0;
     if (r->value_bytes > CONFIG_FILE_BYTES_MAX)
-        REFUSE(r, node, "with aliases and variables, the values have more than %d bytes", CONFIG_FILE_BYTES_MAX);
+        REFUSE(r, node, "with aliases and variables, the values have more than %d bytes",
+               CONFIG_FILE_BYTES_MAX);
     return r->value_bytes <= CONFIG_FILE_BYTES_MAX;
 }
 

@@ -21,8 +21,8 @@ enum policy_layer { POLICY_ORDINARY, POLICY_OF_OPERATOR, POLICY_LAYERS };
 
 struct declaration {
     struct mailbox_settings own; /* without policies */
-    /* enum settings_field: an update has set them, perhaps to their default. Below STORED_UPDATED_FIELDS, only
-     * DECLARATION_CHOOSABLE is recorded. */
+    /* enum settings_field: an update has set them, perhaps to their default. Below STORED_UPDATED_FIELDS,
+     * only DECLARATION_CHOOSABLE is recorded. */
     uint32_t chosen;
     /* `chosen` has all updates since the creation. Not stored for a mailbox that began with the defaults. */
     bool knows_updates;

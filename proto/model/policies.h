@@ -72,7 +72,8 @@ uint32_t policy_flags_of(enum policy_target target);
 /* Makes the policy typed. The definition gives the settings that the policy does not have yet. As in
  * RabbitMQ, the policy is not for a type of queue that lacks one of its keys. */
 struct wrong_argument policy_define(struct policy *p, enum policy_target target, struct arguments definition);
-/* policy_define leaves out the keys of late arguments. This adds those that a cluster of this level allows. */
+/* policy_define leaves out the keys of late arguments. This adds those that a cluster of this level allows.
+ */
 void policy_use_late_keys(struct policy *p, unsigned level);
 /* ERR_INVALID. It does not check the pattern. */
 enum err policy_check(const struct policy *p, struct err_detail *detail);

@@ -39,11 +39,11 @@ enum request_object {
     ON_ADDRESS,
     ON_SUBSCRIPTION, /* the second field has the subscription's name */
     ON_NEW_SUBSCRIPTION,
-    ON_NEW_MAILBOX,    /* the message is a MailboxCreate, */
-    ON_MESSAGES,       /* a MailboxPeek, */
-    ON_SETTINGS,       /* a MailboxUpdate, */
-    ON_EXCHANGE,       /* an ExchangeChange, */
-    ON_OWN_CONNECTION  /* or a ConnectionClose */
+    ON_NEW_MAILBOX,   /* the message is a MailboxCreate, */
+    ON_MESSAGES,      /* a MailboxPeek, */
+    ON_SETTINGS,      /* a MailboxUpdate, */
+    ON_EXCHANGE,      /* an ExchangeChange, */
+    ON_OWN_CONNECTION /* or a ConnectionClose */
 };
 
 /* The sites that take a request. A superseded site also takes every request that only reads. */

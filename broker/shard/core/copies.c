@@ -188,7 +188,8 @@ static uint64_t outdated_bytes(const struct copy *c, const struct partition *p) 
 }
 
 /* The safe point stands still, and disk or memory fill. The copies become incomplete. They start again only
- * for memory: on a full disk, a snapshot frees space and keeps the batches that are still needed (rlog/room.c). */
+ * for memory: on a full disk, a snapshot frees space and keeps the batches that are still needed
+ * (rlog/room.c). */
 static void give_way(struct shard *s, uint64_t outdated) {
     bool frees_disk = journal_space(s->journal) + outdated > journal_reserve(s->journal) / 4 * 5;
     bool starts_again = s->budget.full && (frees_disk || !journal_full(s->journal));

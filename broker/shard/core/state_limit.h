@@ -3,8 +3,8 @@
  * Keeps a partition's state small enough for a snapshot and for a checkpoint. The leader refuses all batches
  * from fourteen fifteenths of that size on. The rest is for what cannot be refused, such as scattered acks.
  *
- * A state may be too large all the same, above all one stored by an old release. The estimate is only an upper
- * bound, so the first snapshot is encoded. If that does not fit, the next one waits until the state has
+ * A state may be too large all the same, above all one stored by an old release. The estimate is only an
+ * upper bound, so the first snapshot is encoded. If that does not fit, the next one waits until the state has
  * shrunk.
  */
 #ifndef MAILROOM_SHARD_STATE_LIMIT_H

@@ -61,7 +61,7 @@ typedef struct mr_exchange_list {
     uint64_t version; /* rises with each change */
     size_t count;
     const mr_exchange *const *exchanges; /* sorted by name */
-    int records; /* always 1 */
+    int records;                         /* always 1 */
 } mr_exchange_list;
 
 /* List the exchanges with their bindings. version: of the list that you have; *list is NULL if it

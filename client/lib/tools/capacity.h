@@ -18,8 +18,8 @@ struct capacity {
     double credit;            /* the consumers of each subscription take at least so many messages at once */
     bool drops;               /* beyond its capacity, the mailbox loses messages instead of refusing them */
     bool counts_bodies;       /* the limit leaves out keys and headers */
-    bool is_consumed; /* consumers hold messages, whose acks will free capacity */
-    bool is_emptying; /* if its messages die at once: some are on their way out */
+    bool is_consumed;         /* consumers hold messages, whose acks will free capacity */
+    bool is_emptying;         /* if its messages die at once: some are on their way out */
 };
 
 /* Returns false if a leader that must count has not answered. */

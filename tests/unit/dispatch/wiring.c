@@ -123,8 +123,8 @@ static void on_attach(const struct frame *f) {
 static void send_attach(struct consumer *c, unsigned partition) {
     const struct unacked *unacked = &c->parts[partition].unacked;
     struct frame f = frame_of(worker_of(c->key.id), partition);
-    f.attach.role = (struct consumer_role){
-        .newcomer = c->newcomer, .automatic = c->automatic, .hung = c->hung};
+    f.attach.role =
+        (struct consumer_role){.newcomer = c->newcomer, .automatic = c->automatic, .hung = c->hung};
     f.workload = favourites_report(&c->parts[partition], now());
     f.attach.total_credit = c->credit;
     f.attach.count = unacked->count;

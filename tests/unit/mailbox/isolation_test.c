@@ -11,7 +11,7 @@
 #define TIMEOUT (30 * USEC_S)
 #define WINDOW  (10 * USEC_S)
 #define WITH(limit, window, ...)                                                                             \
-    WORLD(.level = RELEASE_LEVEL, .keys = true,                                                            \
+    WORLD(.level = RELEASE_LEVEL, .keys = true,                                                              \
           .settings = {.max_deliveries = limit, .isolate_retries = window, __VA_ARGS__})
 #define HOLDS(name, n)  cr_assert(eq(u64, held_by(w, name), n), "%s", w->trace)
 #define COUNTS(what, n) cr_assert(eq(u64, world_stats(w).what, n), "%s", w->trace)

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-/* Copies the settings of a mailbox and passes them back. It is compiled with the header of the last release. */
+/* Copies the settings of a mailbox and passes them back. It is compiled with the header of the last release.
+ */
 #include <mailroom.h>
 #include <stdio.h>
 #include <string.h>
