@@ -20,6 +20,7 @@ enum {
     POLL_MAX_US = 600,
     STEP_US_MAX = 2500000,
     LONG_US = 20000000,
+    LATE_READ_US = 1500000,
     PARTITION = 1,
     DEATH_OF_10000 = 500
 };
@@ -344,7 +345,13 @@ static void two_sets(struct sim *s) {
  *
  * The leader is cut off together with some of its consumers, and its successor delivers. Then the old leader
  * reaches another replica, which has promised the newer epoch. All other messages that would inform the old
- * leader are lost. */
+ * leader are lost. In some seeds, one of its deliveries waits for a read until then. */
+
+/* Lets the leader's reads hang. True: a delivery waits for one. */
+static bool holds_up_a_delivery(struct sim *s, struct process *leader) {
+    leader->reads_hang_until = s->now + LATE_READ_US;
+    return shard_delivery_waits(leader, PARTITION);
+}
 
 static bool drop_followers(struct sim *s, int from, int to, uint16_t type, const void *header) {
     struct script *t = s->script;
@@ -372,6 +379,8 @@ static void late_fence(struct sim *s) {
     case 0:
         l = ready_leader(s);
         if (!l || !other_replica(s, l, NULL) || !controller_elsewhere(s, l))
+            return;
+        if (s->swarm.reads_cold && !holds_up_a_delivery(s, l))
             return;
         t->first = l;
         t->third = other_replica(s, l, NULL);

@@ -44,6 +44,11 @@ struct partition *shard_partition(struct process *p, uint64_t id) {
     return h ? h->partition : NULL;
 }
 
+bool shard_delivery_waits(struct process *p, uint64_t id) {
+    const struct hosted_partition *h = shard_find(&p->shard->shard, id);
+    return h && h->runs_count > 0;
+}
+
 const struct replica_record *shard_record(struct process *p, uint64_t id) {
     struct hosted_partition *h = shard_find(&p->shard->shard, id);
     return h ? &h->record : NULL;

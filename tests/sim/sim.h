@@ -423,6 +423,7 @@ void shard_written(struct process *p, uint64_t ticket);
 void shard_configure(struct process *p); /* sets the parameters of the seed and the hooks of the checker */
 const struct rlogs *shard_logs(const struct process *p);
 struct partition *shard_partition(struct process *p, uint64_t id);
+bool shard_delivery_waits(struct process *p, uint64_t id); /* for a read or for the leader lease */
 const struct replica_record *shard_record(struct process *p, uint64_t id);
 
 /* ---- controller.c ---- */

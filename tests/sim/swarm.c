@@ -256,6 +256,7 @@ static void draw_scripted(struct sim *s) {
     if (w->theme == THEME_late_fence) { /* so that there is always a message to deliver */
         w->publish_min = USEC_MS;
         w->publish_max = 4 * USEC_MS;
+        w->reads_cold = s->seed % 4 == 2;
     }
 }
 
