@@ -450,7 +450,8 @@ class Cluster(Client):
 
     def command_line(self):
         """This build's, unless the nodes are too old for it."""
-        return OWN_COMMAND_LINES.get((self.running() or self.nodes)[0].program, MAILROOM)
+        nodes = self.running() or self.nodes
+        return OWN_COMMAND_LINES.get(nodes[0].program, MAILROOM) if nodes else MAILROOM
 
     def free_ports(self):
         """A range of 20 ports that no other test gets while this cluster exists."""
