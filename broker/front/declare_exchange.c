@@ -113,16 +113,16 @@ bool exchange_read(struct declarer *d, const amqp_exchange_declare_t *m, amqp_po
 
 /* NULL: they are the same, or differ only where that is accepted. An operator may have given the exchange an
  * alternate that the program does not know. */
-static const char *mismatch(const struct exchange_change *o, const struct exchange *has, bool strict) {
+static const char *mismatch(const struct exchange_change *o, const struct exchange *has) {
     if (has->type != o->type || has->delayed != o->delayed)
         return "type";
     if (has->internal != o->internal)
         return "internal";
-    if ((o->alternate[0] || strict) && strcmp(o->alternate, exchange_own_alternate(has)) != 0)
+    if (strcmp(o->alternate, exchange_own_alternate(has)) != 0)
         return "alternate-exchange";
-    if (strict && has->declared.recorded && has->declared.transient != o->declared.transient)
+    if (has->declared.recorded && has->declared.transient != o->declared.transient)
         return "durable";
-    return strict && has->auto_delete != o->auto_delete ? "auto_delete" : NULL;
+    return has->auto_delete != o->auto_delete ? "auto_delete" : NULL;
 }
 
 /* After the creation, which accepts another auto_delete or durable. */
@@ -133,7 +133,7 @@ static bool compare(struct declarer *d, const struct exchange_request *x) {
     if (internal_exchanges(d->client, o, MR_TIMEOUT_DEFAULT, &table, &d->error) != MR_OK)
         return false;
     const struct exchange *has = exchanges_find(&table, o->exchange);
-    const char *differs = has ? mismatch(o, has, d->strict) : cause.code ? "type" : NULL;
+    const char *differs = has ? mismatch(o, has) : cause.code ? "type" : NULL;
     exchanges_free(&table);
     d->inequivalent = differs;
     if (differs)
@@ -174,7 +174,7 @@ bool declare_exchange(struct declarer *d, struct exchange_request *x) {
     int code = internal_exchange_change(d->client, x->creation, MR_TIMEOUT_DEFAULT, &d->error);
     if (code == MR_OK)
         unbound_declared(d->unbound, x->creation);
-    return code == MR_EEXISTS || (code == MR_OK && d->strict) ? compare(d, x) : code == MR_OK;
+    return (code == MR_EEXISTS || code == MR_OK) && compare(d, x);
 }
 
 bool delete_exchange(struct declarer *d, struct exchange_request *x) {

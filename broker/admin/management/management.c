@@ -378,12 +378,7 @@ struct http_answer management_answer(struct management *m, struct http_request *
     q->all = m;
     q->request = request;
     q->answer = (struct http_answer){.status = 200, .type = "application/json"};
-    q->by = (struct declarer){.user = user ? user : "",
-                              .peer = peer,
-                              .vhost = "/",
-                              .prefix = q->prefix,
-                              .exact = m->config->exact_answers,
-                              .strict = m->config->strict_declarations};
+    q->by = (struct declarer){.user = user ? user : "", .peer = peer, .vhost = "/", .prefix = q->prefix};
     q->by.client = client;
     init_amqp_pool(&q->pool, AMQP_FRAME_MIN_SIZE);
     bool done = run(q);

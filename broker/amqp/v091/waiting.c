@@ -21,9 +21,7 @@ struct declarer channels_declarer(const struct channels *a) {
                              .peer = c->stream.peer,
                              .vhost = c->vhost,
                              .prefix = a->prefix,
-                             .unbound = &c->unbound,
-                             .exact = c->server->config->exact_answers,
-                             .strict = c->server->config->strict_declarations};
+                             .unbound = &c->unbound};
 }
 
 static void run_call(struct job *job) {

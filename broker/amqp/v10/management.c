@@ -161,8 +161,6 @@ int management_request(struct engine *e, pn_link_t *link, mr_error *error) {
     m->request.by.unbound = &c->unbound;
     m->request.by.user = c->user;
     m->request.by.peer = c->stream.peer;
-    m->request.by.strict = c->server->config->strict_declarations;
-    m->request.by.exact = c->server->config->exact_answers;
     if (!jobs_add(c->server->jobs, &m->job)) {
         management_free(m);
         return MR_EBUSY;

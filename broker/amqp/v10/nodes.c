@@ -50,12 +50,8 @@ static void start(struct reply *r, void (*run)(struct job *job), const struct er
     t->job = (struct job){.event.fire = on_done, .run = run};
     t->reply = r;
     route_prefix(c->vhost, t->prefix);
-    t->by = (struct declarer){.client = c->client,
-                              .user = c->user,
-                              .peer = c->stream.peer,
-                              .vhost = c->vhost,
-                              .prefix = t->prefix,
-                              .exact = c->server->config->exact_answers};
+    t->by = (struct declarer){
+        .client = c->client, .user = c->user, .peer = c->stream.peer, .vhost = c->vhost, .prefix = t->prefix};
     if (jobs_add(r->connection->server->jobs, &t->job))
         return;
     r->error =

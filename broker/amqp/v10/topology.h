@@ -12,7 +12,7 @@
 #include "front/declare.h"
 
 struct topology_request {
-    struct declarer by; /* first; the caller sets the client, the user, the peer and `strict` */
+    struct declarer by; /* first; the caller sets the client, the user and the peer */
     /* from topology_read */
     bool (*run)(struct topology_request *r);
     char vhost[ROUTE_NAME_BYTES], prefix[ROUTE_PREFIX_BYTES];
