@@ -217,24 +217,20 @@ static struct amqp_cursor payload_of(const mr_message *m) {
     return (struct amqp_cursor){payload, size ? payload + size : payload};
 }
 
-/* lead: the end of the head, with which a body of one text or data section begins. */
-static void read_body(const mr_message *m, struct amqp_cursor lead, amqp_basic_properties_t *p,
-                      struct converted_body *out) {
-    bool is_encoded = lead.at == lead.end;
-    struct amqp_cursor start = is_encoded ? payload_of(m) : lead;
+/* For a payload that consists of encoded sections. Returns true if they are data sections. */
+static bool read_encoded_body(const mr_message *m, amqp_basic_properties_t *p) {
+    struct amqp_cursor payload = payload_of(m);
     enum section first;
-    if (!section_read_descriptor(&start, &first))
-        return;
-    if (first == DATA || first == FOOTER) {
-        out->has_sections = is_encoded;
-        return;
-    }
-    out->lead = (amqp_bytes_t){(size_t)(lead.end - lead.at), (void *)(uintptr_t)lead.at};
+    if (!section_read_descriptor(&payload, &first))
+        return false;
+    if (first == DATA || first == FOOTER)
+        return true;
     set_type(p, bytes_text(ENCODED_TYPE));
+    return false;
 }
 
 amqp_basic_properties_t *conversion_to_091(const mr_message *m, size_t header_bytes, amqp_pool_t *pool,
-                                           struct converted_body *body) {
+                                           bool *has_sections) {
     size_t size;
     const uint8_t *head = message_stored_head(m, &size);
     if (!head)
@@ -248,19 +244,15 @@ amqp_basic_properties_t *conversion_to_091(const mr_message *m, size_t header_by
     read_properties(&s.properties, &room, p);
     read_annotations(&s.annotations, &room, p);
     read_application(&s.application, &room, &p->headers);
-    read_body(m, (struct amqp_cursor){s.body, head + size}, p, body);
+    bool is_plain = s.body < head + size; /* the head ends with the start of a text or of one data section */
+    *has_sections = !is_plain && read_encoded_body(m, p);
     return p;
 }
 
-void conversion_join_body(const struct converted_body *body, const mr_message *m, struct encoder *out) {
+void conversion_join_body(const mr_message *m, struct encoder *out) {
     struct amqp_cursor c = payload_of(m);
     struct amqp_value v;
     enum section section;
-    if (!body->has_sections) {
-        encode_raw(out, body->lead.bytes, body->lead.len);
-        encode_raw(out, c.at, (size_t)(c.end - c.at));
-        return;
-    }
     while (section_read(&c, &section, &v))
         if (section == DATA && amqp_is_text(&v))
             encode_raw(out, v.data, v.size);
@@ -456,15 +448,14 @@ static void write_head(struct encoder *e, const mr_message *m, amqp_basic_proper
 }
 
 bool conversion_head(const mr_message *m, int64_t wall, bool of_stream, const char *queue,
-                     bool shows_reply_alias, struct encoder *head) {
+                     struct encoder *head) {
     struct encoder converted = {0};
     struct published published;
     amqp_pool_t pool;
     init_amqp_pool(&pool, POOL_PAGE_BYTES);
     amqp_basic_properties_t *p = properties_stored(m, &pool, &published);
     if (p) {
-        if (shows_reply_alias)
-            properties_alias_reply_to(p, &pool);
+        properties_alias_reply_to(p, &pool);
         write_head(&converted, m, p, &pool);
         outgoing_head_from(converted.data, converted.size, m, wall, of_stream, queue, head);
     } else {

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * With amqp.convert_messages, a consumer gets a message of the other AMQP version as RabbitMQ converts it.
- * The source is what the publisher has sent, so nothing that is stored depends on that key. The result is
- * what a publisher of the consumer's version would have sent; the usual code then adds counts and deaths.
+ * A consumer gets a message of the other AMQP version as RabbitMQ converts it. The source is what the
+ * publisher has sent. The result is what a publisher of the consumer's version would have sent; the usual
+ * code then adds counts and deaths.
  *
  *   AMQP 1.0                                      AMQP 0-9-1
  *   properties                                    properties: see the table in conversion.c
@@ -11,6 +11,7 @@
  *   annotations that begin with "x-"              headers of these names
  *   annotations x-cc and x-basic-type             header CC, property type
  *   data sections                                 body
+ *   one string or binary value                    body; RabbitMQ would encode it
  *   any other body                                the encoded sections, with the type "amqp-1.0"
  *
  * Pure.
@@ -20,21 +21,14 @@
 
 #include "amqp/properties.h"
 
-/* How the body for a client of AMQP 0-9-1 differs from the payload. All zero: it does not. */
-struct converted_body {
-    amqp_bytes_t lead; /* precedes the payload; points into the message */
-    bool has_sections; /* the payload consists of data sections, whose contents are the body */
-};
-
 /* Returns NULL if no client of AMQP 1.0 has published the message. Headers beyond `header_bytes` are left
- * out. */
+ * out. *has_sections: the body is not the payload itself, but the result of conversion_join_body. */
 amqp_basic_properties_t *conversion_to_091(const mr_message *m, size_t header_bytes, amqp_pool_t *pool,
-                                           struct converted_body *body);
-/* Appends the whole body. */
-void conversion_join_body(const struct converted_body *body, const mr_message *m, struct encoder *out);
+                                           bool *has_sections);
+/* Appends the contents of the payload's data sections. */
+void conversion_join_body(const mr_message *m, struct encoder *out);
 
 /* outgoing_head, but for a message of AMQP 0-9-1 by conversion. True: it was such a message. */
-bool conversion_head(const mr_message *m, int64_t wall, bool of_stream, const char *queue,
-                     bool shows_reply_alias, struct encoder *head);
+bool conversion_head(const mr_message *m, int64_t wall, bool of_stream, const char *queue, struct encoder *head);
 
 #endif

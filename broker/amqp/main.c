@@ -321,11 +321,10 @@ int amqp_main(struct child *child) {
     loop_block_signals();
     proxy_set_token(child_token());
     proxy_set_node(child_config(child)->node);
+    proxy_route_annotations();
     a.child = a.server.child = child;
     a.config = *child_config(child);
     a.server.config = &a.config;
-    if (a.config.convert_messages)
-        proxy_route_annotations();
     a.server.loop = loop_new(NULL);
     a.server.jobs = jobs_new(a.server.loop);
     vhosts_watch(&a.server);

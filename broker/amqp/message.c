@@ -248,7 +248,7 @@ const char *incoming_parse(struct incoming *in, const void *data, size_t size) {
     struct amqp_cursor c = {data, (const uint8_t *)data + size};
     const uint8_t *at = c.at;
     enum section section = 0;
-    struct amqp_value v;
+    struct amqp_value v, annotations = {.code = AMQP_NULL, .data = data};
     const char *wrong = NULL;
     unsigned seen = 0;
     incoming_start(in);
@@ -264,6 +264,8 @@ const char *incoming_parse(struct incoming *in, const void *data, size_t size) {
             return HEAD_TOO_LARGE;
         if (section == PROPERTIES && v.size && amqp_kind(&v) != AMQP_LIST8)
             return "malformed message: expected a list of properties";
+        if (section == MESSAGE_ANNOTATIONS)
+            annotations = v;
         if (section == HEADER)
             read_header(in, &v);
         else if (section == MESSAGE_ANNOTATIONS)
@@ -275,6 +277,8 @@ const char *incoming_parse(struct incoming *in, const void *data, size_t size) {
         if (section != DELIVERY_ANNOTATIONS) /* delivery annotations are not forwarded */
             copy_section(&in->head, (struct amqp_cursor){at, c.at});
     }
+    if (!wrong && !in->publication.id && amqp_find(&annotations, ID_HEADER, &v))
+        wrong = read_id(in, &v);
     if (!wrong)
         wrong = read_body(in, at, c.end);
     if (!wrong && in->head.size > MESSAGE_HEAD_BYTES_MAX)
@@ -283,11 +287,6 @@ const char *incoming_parse(struct incoming *in, const void *data, size_t size) {
         return wrong;
     incoming_end(in, is_bare(in) ? NULL : MESSAGE_AMQP_HEADER);
     return NULL;
-}
-
-const char *incoming_read_annotated_id(struct incoming *in) {
-    struct amqp_value annotations = message_sections(in->head.data, in->head.size).annotations, v;
-    return !in->publication.id && amqp_find(&annotations, ID_HEADER, &v) ? read_id(in, &v) : NULL;
 }
 
 void incoming_free(struct incoming *in) {

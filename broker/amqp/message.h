@@ -77,8 +77,6 @@ void incoming_fit(struct incoming *in, bool routed);
 
 /* A message of AMQP 1.0. Returns NULL, or what is wrong with it. */
 const char *incoming_parse(struct incoming *in, const void *data, size_t size);
-/* Then, if conversion.h applies: its x-deduplication-header may be an annotation. Returns the same. */
-const char *incoming_read_annotated_id(struct incoming *in);
 void incoming_free(struct incoming *in);
 
 /* Write everything before the payload into `head`, whose old contents are lost. `wall`: the time now.

@@ -264,11 +264,8 @@ bool reading_selects(const struct reading *r, const mr_message *m, struct encode
         return false;
     if (!r->properties.size && !r->application.size)
         return true;
-    bool untyped = !mr_message_header_get(m, MESSAGE_AMQP_HEADER, NULL);
-    if (!r->converts)
-        outgoing_head(m, 0, false, NULL, scratch);
-    else if (conversion_head(m, 0, false, NULL, false, scratch))
-        untyped = false;
+    bool is_of_091 = conversion_head(m, 0, false, NULL, scratch);
+    bool untyped = !is_of_091 && !mr_message_header_get(m, MESSAGE_AMQP_HEADER, NULL);
     struct message_sections s = message_sections(scratch->data, scratch->size);
     return has_all(&s.properties, &r->properties, untyped) &&
            has_all(&s.application, &r->application, untyped);

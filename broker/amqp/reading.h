@@ -19,7 +19,6 @@ struct reading {
     bool unfiltered;            /* messages without such a value are wanted too */
     struct encoder properties;  /* pairs of a field's name and the value that it must have */
     struct encoder application; /* the same for application properties */
-    bool converts;              /* these two see messages as conversion.h delivers them */
 };
 
 /* The arguments of basic.consume. Returns NULL, or the name of the wrong one and what was expected.

@@ -203,10 +203,21 @@ static enum err read_bool(struct reader *r, const yaml_node_t *value, void *fiel
     return ERR_OK;
 }
 
+/* A switch that is always on. These keys come last in their table, and go with GATE_NO_AMQP_SWITCHES. */
+static enum err read_retired(struct reader *r, const yaml_node_t *value, void *field) {
+    bool is_on = false;
+    enum err e = read_bool(r, value, &is_on);
+    if (e || is_on)
+        return e;
+    return REFUSE(r, value, "AMQP now always behaves as with true: adapt your programs as CHANGELOG.md says "
+                            "for 0.8.0, and remove this setting");
+}
+
 /* Clients parse it, so it has exactly three numbers. */
 static enum err read_version(struct reader *r, const yaml_node_t *value, void *field) {
     const char *text = config_scalar(value);
     int size = 0;
+    memset(field, 0, sizeof r->out->rabbitmq_version); /* config_changes compares all bytes */
     if (text && strcmp(text, "none") == 0)
         return ERR_OK;
     if (text)
@@ -266,7 +277,7 @@ static enum err read_pair(struct reader *r, const yaml_node_t *mapping, const ya
     if (!k->name) {
         const yaml_node_t *key = node_at(r, pair->key);
         char expected[256] = "";
-        for (size_t n = 0; keys->name && n < sizeof expected; keys++)
+        for (size_t n = 0; keys->name && keys->read != read_retired && n < sizeof expected; keys++)
             n += (size_t)snprintf(expected + n, sizeof expected - n, "%s%s", n ? ", " : "", keys->name);
         return REFUSE(r, key, "unknown key %.64s, expected one of %s", value_text(r, key), expected);
     }
@@ -415,16 +426,16 @@ static const struct key processes_keys[] = {
     {"gateway", read_processes, FIELD(gateways)}, {"amqp", read_processes, FIELD(amqp_processes)},
     {"share_core", read_bool, FIELD(share_core)}, {0}};
 
-static const struct key amqp_keys[] = {{"rabbitmq_compatible", read_bool, FIELD(rabbitmq_compatible)},
-                                       {"strict_declarations", read_bool, FIELD(strict_declarations)},
-                                       {"exact_answers", read_bool, FIELD(exact_answers)},
-                                       {"convert_messages", read_bool, FIELD(convert_messages)},
-                                       {"rabbitmq_reply_to", read_bool, FIELD(rabbitmq_reply_to)},
-                                       {"rabbitmq_version", read_version, FIELD(rabbitmq_version)},
+static const struct key amqp_keys[] = {{"rabbitmq_version", read_version, FIELD(rabbitmq_version)},
                                        {"publish_timeout", read_duration, FIELD(publish_timeout)},
                                        {"consumer_timeout", read_duration, FIELD(consumer_timeout)},
                                        {"heartbeat", read_duration, FIELD(amqp_heartbeat)},
                                        {"close_when_cut_off", read_duration, FIELD(close_when_cut_off)},
+                                       {"rabbitmq_compatible", read_retired},
+                                       {"strict_declarations", read_retired},
+                                       {"exact_answers", read_retired},
+                                       {"convert_messages", read_retired},
+                                       {"rabbitmq_reply_to", read_retired},
                                        {0}};
 
 static const struct key tls_clients_keys[] = {
@@ -485,6 +496,7 @@ static void config_defaults(struct config *out) {
                            .segment_bytes = 64 * MIB,
                            .scrub_rate = MIB,
                            .scrub_rest = 86400 * USEC_S,
+                           .rabbitmq_version = "4.2.0",
                            .cluster = "mailroom",
                            .sandbox = true,
                            .share_core = true,

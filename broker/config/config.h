@@ -27,18 +27,12 @@
  *   processes.gateway  auto, 1 .. 8         auto (0 here; see node_gateways)
  *   processes.amqp  auto, 1 .. 8            auto (0 here; see node_amqp_processes)
  *   processes.share_core  true, false       true (supervisor/core_rule.h)
- *   amqp.rabbitmq_compatible  true, false   false; true: strict_declarations and exact_answers default to
- *                                           true, and rabbitmq_version to 4.2.0
- *   amqp.strict_declarations  true, false   false; true: refuse a declaration that would have no effect
- *   amqp.convert_messages     true, false   false; true: amqp/conversion.h, and annotations are routed
- *   amqp.rabbitmq_reply_to    true, false   false; true: clients see QUEUE_REPLY_ALIAS
  *   amqp.publish_timeout      duration      0s: a held publish waits without a limit
  *   amqp.consumer_timeout     duration      0s: QUEUE_ACK_TIMEOUT_US stays
  *   amqp.close_when_cut_off   duration      0s: the clients of a node that is cut off wait
  *   amqp.heartbeat            duration      60s
  *   open_start_page           true, false   false; true: "/" of the admin port needs no login
- *   amqp.exact_answers        true, false   false; true: answer as RabbitMQ does where the default differs
- *   amqp.rabbitmq_version  like 4.2.0       none ("" here): the version that is reported to clients
+ *   amqp.rabbitmq_version  version, none    4.2.0: the version that is reported to clients
  *   cluster.name    name                    mailroom
  *   cluster.initial mapping name: host:port one of the two, not both
  *   cluster.join    list of host:port
@@ -131,8 +125,7 @@ struct config {
     unsigned shards;         /* 0: auto; never 0 in a child process */
     unsigned gateways;       /* 0: auto. A child gets the actual number */
     unsigned amqp_processes; /* 0: auto */
-    bool rabbitmq_compatible, strict_declarations, exact_answers, convert_messages, open_start_page;
-    bool rabbitmq_reply_to;
+    bool open_start_page;
     usec_t publish_timeout; /* 0: none */
     usec_t consumer_timeout, amqp_heartbeat;
     usec_t close_when_cut_off; /* 0: never */

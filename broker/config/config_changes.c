@@ -37,12 +37,7 @@ static const struct use uses[] = {
     USE(close_when_cut_off, 0),
     USE(tls_always, CONFIG_ADMIN | CONFIG_AMQP),
     USE(listen_admin_insecure, CONFIG_ADMIN),
-    USE(rabbitmq_compatible, 0), /* it acts through the next three */
-    USE(exact_answers, CONFIG_ADMIN | CONFIG_AMQP),
-    USE(strict_declarations, CONFIG_ADMIN | CONFIG_AMQP),
     USE(rabbitmq_version, CONFIG_ADMIN | CONFIG_AMQP),
-    USE(convert_messages, CONFIG_ADMIN | CONFIG_AMQP | CONFIG_SHARD),
-    USE(rabbitmq_reply_to, CONFIG_ADMIN | CONFIG_AMQP),
     USE(advertise_client, CONFIG_CONTROLLER | CONFIG_ADMIN),
     USE(advertise_cluster, CONFIG_CONTROLLER | CONFIG_ADMIN),
     USE(advertise_admin, CONFIG_CONTROLLER | CONFIG_ADMIN),

@@ -283,20 +283,6 @@ static enum err check_tls(struct reader *r) {
     return ERR_OK;
 }
 
-/* amqp.rabbitmq_compatible turns on each of three switches that is not set itself. */
-static void fill_compatibility(struct reader *r) {
-    struct config *c = r->out;
-    const yaml_node_t *amqp = config_find(r, yaml_document_get_root_node(&r->document), "amqp");
-    if (!c->rabbitmq_compatible)
-        return;
-    if (!config_find(r, amqp, "strict_declarations"))
-        c->strict_declarations = true;
-    if (!config_find(r, amqp, "exact_answers"))
-        c->exact_answers = true;
-    if (!config_find(r, amqp, "rabbitmq_version"))
-        strcpy(c->rabbitmq_version, "4.2.0");
-}
-
 enum err config_check_rules(struct reader *r) {
     static const struct {
         enum err (*check)(struct reader *r);
@@ -312,7 +298,6 @@ enum err config_check_rules(struct reader *r) {
                  {check_run, SECTION_DATA | SECTION_RUN},
                  {check_tls, SECTION_TLS}};
     enum err result = ERR_OK;
-    fill_compatibility(r);
     for (size_t i = 0; i < sizeof rules / sizeof rules[0]; i++) {
         enum err e = rules[i].sections & r->wrong ? ERR_OK : rules[i].check(r);
         result = e ? e : result;

@@ -59,7 +59,7 @@ static bool has_copy_keys(const struct mailbox *box, const struct entry_intent *
     struct batch_attributes a;
     if (plan->key[0])
         return false;
-    if (!death_may_have_copy_keys(box, m) || batch_header_value(m, DEAD_CC_HEADER).data)
+    if (!death_may_have_copy_keys(m) || batch_header_value(m, DEAD_CC_HEADER).data)
         return false;
     attributes_read(m->attributes, &a);
     for (struct batch_death death; deaths_next(&a.deaths, &death);)
@@ -68,9 +68,9 @@ static bool has_copy_keys(const struct mailbox *box, const struct entry_intent *
     return true;
 }
 
-static void read_copy_keys(const struct mailbox *box, const struct batch_message *m,
-                           const struct routed_letter *l, struct copy_keys *out) {
-    struct batch_string head = death_routed_head(box, m);
+static void read_copy_keys(const struct batch_message *m, const struct routed_letter *l,
+                           struct copy_keys *out) {
+    struct batch_string head = batch_header_value(m, HEAD_HEADER);
     if (head.size)
         copy_keys_read_annotation(head.data, head.size, out);
     else
@@ -86,9 +86,9 @@ struct history_room { /* for the values of the headers that this pass adds */
     char numbers[ANNOTATIONS_MAX][ANNOTATION_NUMBER_BYTES];
 };
 
-static void read_annotations(const struct mailbox *box, const struct subscription *s,
-                             const struct dying_message *m, struct annotations *out) {
-    struct batch_string head = death_routed_head(box, &m->message);
+static void read_annotations(const struct subscription *s, const struct dying_message *m,
+                             struct annotations *out) {
+    struct batch_string head = batch_header_value(&m->message, HEAD_HEADER);
     const struct body *latest = annotated_at(s, m->offset);
     struct batch_string earlier = batch_header_value(&m->message, ANNOTATIONS_HEADER);
     out->count = out->bytes = 0;
@@ -175,7 +175,7 @@ static void route_with_history(const struct dispatcher *d, const struct entry_in
     struct annotations annotations;
     struct batch_attributes before;
     struct batch_field id;
-    read_annotations(d->mailbox, s, m, &annotations);
+    read_annotations(s, m, &annotations);
     if (!out->by_history && !annotations.count)
         return;
     struct history_room room = {0};
@@ -243,7 +243,7 @@ static bool route_letter(const struct dispatcher *d, const struct entry_intent *
         return false;
     letter_start(&l, d->mailbox, plan, &m->message);
     if (has_copy_keys(d->mailbox, plan, &m->message))
-        read_copy_keys(d->mailbox, &m->message, &l, &copies);
+        read_copy_keys(&m->message, &l, &copies);
     l.message.more_keys = copies.items;
     l.message.more_keys_count = copies.count;
     add_header(&l, field(ROUTE_KEY_HEADER, text(l.key)));

@@ -47,10 +47,7 @@ static inline bool unattended(enum dead_letter_reason reason) {
     return reason == DEAD_LETTER_EXPIRED || reason == DEAD_LETTER_OVERFLOW;
 }
 
-/* Returns the sections that an AMQP 1.0 publisher has sent before the body, or nothing if exchanges do not
- * see them. */
-struct batch_string death_routed_head(const struct mailbox *box, const struct batch_message *m);
 /* False: the publisher has given no further routing keys. */
-bool death_may_have_copy_keys(const struct mailbox *box, const struct batch_message *m);
+bool death_may_have_copy_keys(const struct batch_message *m);
 
 #endif

@@ -322,7 +322,6 @@ struct shard_process *shard_process_open(struct child *child, int *exit_code) {
     shard_use_level(&p->shard, node_level(p->config)); /* its controller may be down */
     p->shard.times = config_times(p->config);
     p->shard.consumer_timeout = p->config->consumer_timeout;
-    p->shard.routes_annotations = p->config->convert_messages;
     p->shard.crashes_max = CHILD_CRASHES_QUARANTINE;
     p->shard.next_request = 1;
     budget_set(&p->shard.budget, p->config->memory_bytes_max, p->config->shards);

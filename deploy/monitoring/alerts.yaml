@@ -345,7 +345,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has ignored a declaration that differs from its queue or exchange, which can cost messages"
-          action: "The event declare-mismatch names it. Apply the change or correct the program. Set amqp.rabbitmq_compatible to refuse such declarations."
+          action: "The event declare-mismatch names it. Apply the change or correct the program."
       - alert: MailroomUserNearLimit
         expr: >-
           max without (instance) (mailroom_user_connections / (mailroom_user_connections_limit > 0)) >= 0.9

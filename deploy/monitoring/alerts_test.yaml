@@ -550,14 +550,14 @@ tests:
           - exp_labels: {severity: warning, instance: n1}
             exp_annotations:
               summary: "n1 has ignored a declaration that differs from its queue or exchange, which can cost messages"
-              action: "The event declare-mismatch names it. Apply the change or correct the program. Set amqp.rabbitmq_compatible to refuse such declarations."
+              action: "The event declare-mismatch names it. Apply the change or correct the program."
       - eval_time: 75m
         alertname: MailroomDeclarationIgnored
         exp_alerts:
           - exp_labels: {severity: warning, instance: n2}
             exp_annotations:
               summary: "n2 has ignored a declaration that differs from its queue or exchange, which can cost messages"
-              action: "The event declare-mismatch names it. Apply the change or correct the program. Set amqp.rabbitmq_compatible to refuse such declarations."
+              action: "The event declare-mismatch names it. Apply the change or correct the program."
       - {eval_time: 140m, alertname: MailroomDeclarationIgnored, exp_alerts: []}
   - name: a scrape lacks rights until its user is replaced
     interval: 1m

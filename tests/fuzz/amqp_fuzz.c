@@ -24,14 +24,15 @@ static amqp_pool_t pool;
 
 /* A client of AMQP 0-9-1 must be able to read a converted message, and to publish it again. */
 static void check_converted_content(const mr_message *m) {
-    struct content_reader reader = {.queue = "orders", .converts = true, .frame_max = FRAME_MAX};
+    struct content_reader reader = {.queue = "orders", .frame_max = FRAME_MAX};
     struct encoder scratch = {0}, body = {0};
     struct content c;
     recycle_amqp_pool(&pool);
     content_of(m, &reader, &pool, &scratch, &c);
     amqp_bytes_t properties = {c.size, (void *)(uintptr_t)c.properties};
     EXPECT(table_check_properties(properties) && properties_decode(&pool, properties));
-    conversion_join_body(&c.body, m, &body);
+    if (c.has_sections)
+        conversion_join_body(m, &body);
     encoder_free(&scratch);
     encoder_free(&body);
 }
@@ -40,7 +41,7 @@ static void check_converted_head(const mr_message *m) {
     struct encoder head = {0};
     enum section section = 0;
     struct amqp_value v;
-    EXPECT(conversion_head(m, 0, false, "orders", true, &head));
+    EXPECT(conversion_head(m, 0, false, "orders", &head));
     struct amqp_cursor c = {head.data, head.data + head.size};
     while (c.at < c.end && section != DATA)
         EXPECT(section_read(&c, &section, &v));

@@ -343,8 +343,8 @@ void content_of(const mr_message *m, const struct content_reader *reader, amqp_p
     if (p) {
         *out = (struct content){
             .exchange = sent.exchange, .key = sent.key, .properties = sent.encoded.bytes, .size = sent.encoded.len};
-    } else if (reader->converts) {
-        p = conversion_to_091(m, BUILT_BYTES_MAX, pool, &out->body);
+    } else {
+        p = conversion_to_091(m, BUILT_BYTES_MAX, pool, &out->has_sections);
         is_converted = p != NULL;
     }
     if (!p) {
@@ -357,9 +357,9 @@ void content_of(const mr_message *m, const struct content_reader *reader, amqp_p
     } else {
         gets_headers = counted || annotated || reader->of_stream;
     }
-    if (reader->shows_reply_alias && !out->exchange.len)
+    if (!out->exchange.len)
         properties_alias_key(&out->key, pool);
-    bool has_alias = reader->shows_reply_alias && properties_alias_reply_to(p, pool);
+    bool has_alias = properties_alias_reply_to(p, pool);
     if (gets_headers)
         p->_flags |= AMQP_BASIC_HEADERS_FLAG;
     else if (!has_alias)

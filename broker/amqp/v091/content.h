@@ -44,8 +44,6 @@ struct content_reader {
     const char *queue;
     bool counts_deliveries; /* add x-delivery-count */
     bool of_stream;         /* add x-stream-offset */
-    bool converts;          /* amqp.convert_messages */
-    bool shows_reply_alias; /* amqp.rabbitmq_reply_to */
     size_t frame_max;
 };
 
@@ -53,7 +51,7 @@ struct content {
     amqp_bytes_t exchange, key;
     const void *properties; /* encoded; valid until `pool` or `scratch` is used again */
     size_t size;
-    struct converted_body body;
+    bool has_sections; /* see conversion_to_091 */
 };
 void content_of(const mr_message *m, const struct content_reader *reader, amqp_pool_t *pool,
                 struct encoder *scratch, struct content *out);

@@ -28,8 +28,6 @@ void delivery_send(struct subscriber *k, mr_message *m, uint64_t left) {
     struct content_reader reader = {.queue = k->queue,
                                     .counts_deliveries = k->quorum,
                                     .of_stream = k->of_stream,
-                                    .converts = a->connection->server->config->convert_messages,
-                                    .shows_reply_alias = a->connection->server->config->rabbitmq_reply_to,
                                     .frame_max = a->frame_max};
     struct content c;
     size_t size;

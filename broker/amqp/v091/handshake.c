@@ -108,7 +108,7 @@ static void on_checked(struct connection *c, const mr_error *error) {
                                 .heartbeat = heartbeat_s < UINT16_MAX ? (uint16_t)heartbeat_s : UINT16_MAX};
     a->waits = false;
     bool refused = error && error->code == MR_ELOGIN;
-    if (refused && c->server->config->exact_answers && !a->refusal_notify) {
+    if (refused && !a->refusal_notify) {
         set_closed(a);
         a->finished = true;
     } else if (refused) {

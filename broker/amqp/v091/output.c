@@ -9,7 +9,7 @@
 
 static void output_joined(struct channel *ch, const struct content *c, const mr_message *m) {
     struct encoder body = {0};
-    conversion_join_body(&c->body, m, &body);
+    conversion_join_body(m, &body);
     framing_content(&ch->all->out, ch->number, ch->all->frame_max, c->properties, c->size, body.data,
                     body.size);
     encoder_free(&body);
@@ -20,12 +20,11 @@ void output_message(struct channel *ch, const struct content *c, const mr_messag
     size_t size;
     const void *payload = mr_message_payload(m, &size);
     connection_delivers(a->connection, size);
-    if (c->body.has_sections) {
+    if (c->has_sections) {
         output_joined(ch, c, m);
         return;
     }
-    framing_header(&a->out, ch->number, c->properties, c->size, c->body.lead.len + size);
-    framing_body(&a->out, ch->number, a->frame_max, c->body.lead.bytes, c->body.lead.len);
+    framing_header(&a->out, ch->number, c->properties, c->size, size);
     if (size < CONNECTION_LARGE_PAYLOAD_BYTES || a->large.payload)
         framing_body(&a->out, ch->number, a->frame_max, payload, size);
     else

@@ -128,7 +128,6 @@ static bool read_filters(struct consumer *k, pn_terminus_t *source) {
     struct amqp_value filters = engine_map(pn_terminus_filter(source)), name, v;
     bool unknown;
     k->reads = asks_for_copies(k);
-    k->reading.converts = k->engine->connection->server->config->convert_messages;
     for (struct amqp_cursor c = amqp_elements(&filters); amqp_read(&c, &name) && amqp_read(&c, &v);)
         k->reads |= v.code != AMQP_NULL;
     const char *wrong =

@@ -232,17 +232,6 @@ static void on_session_admitted(struct connection *own, const char *refusal) {
     pn_session_close(e->beginning);
 }
 
-/* RabbitMQ only ends the socket. Its client for Python answers a close frame by dialling again, for ever. */
-static void refuse_vhost(struct engine *e, const char *denial) {
-    const struct config *config = e->connection->server->config;
-    if (config->exact_answers || config->rabbitmq_version[0]) {
-        pn_connection_driver_close(&e->driver);
-        return;
-    }
-    pn_connection_open(e->driver.connection);
-    fail(e, "amqp:unauthorized-access", denial);
-}
-
 static void on_open(struct engine *e) {
     pn_connection_t *c = e->driver.connection;
     struct connection *own = e->connection;
@@ -264,7 +253,8 @@ static void on_open(struct engine *e) {
     }
     char denial[ERR_DETAIL_BYTES];
     if (!connection_may_enter(own, e->prefix, denial)) {
-        refuse_vhost(e, denial);
+        /* RabbitMQ only ends the socket. Its client for Python answers a close frame by dialling again. */
+        pn_connection_driver_close(&e->driver);
         return;
     }
     admit_connection(own, e->prefix, on_admitted);

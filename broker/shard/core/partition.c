@@ -24,7 +24,6 @@ static void on_applies(void *partition, const struct entry *entry) {
 static struct mailbox *mailbox_of(const struct partition *p) {
     struct mailbox_options o = {.id = p->id, .partition = p->number, .step = p->step, .contact = p->contact};
     o.delays = p->delays;
-    o.routes_annotations = p->routes_annotations;
     name_copy(o.name, p->name);
     /* all others change with SETTINGS entries, at the same point of the log on every replica */
     settings_unchanging(&p->settings, &o.settings);
@@ -403,7 +402,6 @@ struct partition *partition_new(const struct partition_options *options) {
     p->level = options->level;
     p->failure_timeout = options->failure_timeout;
     p->contact = options->contact;
-    p->routes_annotations = options->routes_annotations;
     p->delays = options->delays;
     p->step = options->logs->step;
     p->state_limit.copy_bytes = FAULT_STATE_BYTES(REPLICA_STATE_BYTES_MAX);

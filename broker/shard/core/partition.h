@@ -64,7 +64,6 @@ struct partition_options {
     struct rlogs *logs;
     uint32_t level; /* highest release level that can be read */
     usec_t failure_timeout;
-    bool routes_annotations;               /* mailbox_options */
     const struct cluster_contact *contact; /* mailbox_options */
     const struct host_delays *delays;      /* the same */
     size_t append_entries; /* replica_options */
@@ -91,7 +90,6 @@ struct partition {
     void *host_context;
     uint32_t level; /* as in partition_options */
     usec_t failure_timeout;
-    bool routes_annotations;               /* mailbox_options */
     const struct cluster_contact *contact; /* mailbox_options */
     const struct host_delays *delays;      /* the same */
     usec_t wall_offset; /* wall clock minus boottime, as of the last partition_time */

@@ -103,12 +103,9 @@ find_data_folder() {
     (umask 027 && mkdir -p "$data_folder") || fail "cannot create the data folder $data_folder"
 }
 
-# Turns on amqp.rabbitmq_compatible for a data folder that was new when the target rabbitmq first used it.
-# Other folders keep their behaviour, because their programs may rely on it.
-choose_compatibility() {
-    local record=$data_folder/container-rabbitmq-compatible
-    if [[ ${MAILROOM_IMAGE_TARGET:-} = rabbitmq && ! -e $data_folder/shards ]]; then
-        (umask 027 && touch "$record") || fail "cannot write to the data folder $data_folder"
-    fi
-    [ ! -e "$record" ] || export MAILROOMD_AMQP_RABBITMQ_COMPATIBLE=${MAILROOMD_AMQP_RABBITMQ_COMPATIBLE:-true}
+# Only the image of the last release reads this file, and then goes on behaving like RabbitMQ after a rollback.
+# A new folder needs it too, because its node may join a cluster that can still roll back.
+record_for_rollback() {
+    [[ ${MAILROOM_IMAGE_TARGET:-} = rabbitmq && ! -e $data_folder/shards ]] || return 0
+    (umask 027 && touch "$data_folder/container-rabbitmq-compatible") || fail "cannot write to the data folder $data_folder"
 }

@@ -328,18 +328,14 @@ def compare_streams(ports, seed, options, tally):
 
 
 @contextlib.contextmanager
-def amqp_ports(nodes, config=None):
-    with harness.Cluster(nodes, config) as cluster:
+def amqp_ports(nodes):
+    with harness.Cluster(nodes) as cluster:
         yield rabbitmq.start(cluster), cluster.nodes[-1].amqp_port
-
-
-def converting_ports(nodes):
-    return amqp_ports(nodes, {'amqp': {'convert_messages': True}})
 
 
 @contextlib.contextmanager
 def http_ports(nodes):
-    with harness.Cluster(nodes, {'amqp': {'strict_declarations': True}}, tls=True, start=False) as cluster:
+    with harness.Cluster(nodes, tls=True, start=False) as cluster:
         ports, file = cluster.free_ports()[:2], cluster.folder / 'callers.json'
         file.write_text(json.dumps(http_requests.callers()))
         cluster.nodes[-1].admin_plain_port = ports[1]
@@ -352,7 +348,7 @@ def http_ports(nodes):
 
 
 PROTOCOLS = {'amqp': (amqp_ports, compare), 'streams': (amqp_ports, compare_streams),
-             'versions': (converting_ports, mixed_versions.compare),
+             'versions': (amqp_ports, mixed_versions.compare),
              'http': (http_ports, http_requests.compare)}
 
 

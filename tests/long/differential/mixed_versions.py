@@ -148,6 +148,10 @@ def compare(ports: Sequence[int], seed: int, options: argparse.Namespace,
                 print(step, sent, flush=True)
             expected, got = (side.pass_091(*sent) if version == '0-9-1' else side.pass_10(sent) for side in sides)
             tally[version] += 1
+            if version == '1.0' and isinstance(sent['body'], (str, bytes)):  # RabbitMQ encodes such a value
+                plain = sent['body'].encode() if isinstance(sent['body'], str) else sent['body']
+                expected['0-9-1 body'] = typed(plain)
+                expected['0-9-1 type'] = typed((sent['annotations'] or {}).get('x-basic-type'))
             for name in expected:
                 if expected[name] != got[name]:
                     return (f'seed {seed}, step {step}: {name} of a message of {version}\n'

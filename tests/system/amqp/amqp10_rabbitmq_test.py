@@ -28,8 +28,7 @@ def noted(message):
 
 
 class Clients(harness.Case):
-    shared = dict(count=3, config={'failure': {'timeout': '3s'}, 'amqp': {'exact_answers': True},
-                                   'limits': {'message': '1MiB'}})
+    shared = dict(count=3, config={'failure': {'timeout': '3s'}, 'limits': {'message': '1MiB'}})
 
     def connect(self, node='n1'):
         return self.enterContext(contextlib.closing(Client(self.cluster[node])))
@@ -197,7 +196,7 @@ class Clients(harness.Case):
 
 
 class WithLogins(harness.Case):
-    shared = dict(tls=True, config={'amqp': {'exact_answers': True}})
+    shared = dict(tls=True)
 
     def setUp(self):
         super().setUp()

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 # tests/run: default
-"""With amqp.convert_messages, a message means the same in AMQP 0-9-1 and 1.0. Without it, fields stay text."""
+"""A message means the same in AMQP 0-9-1 and 1.0."""
 
 import base64
 import calendar
@@ -58,7 +58,7 @@ class Case(harness.Case):
 
 
 class Converted(Case):
-    shared = dict(count=1, config={'amqp': {'convert_messages': True}})
+    shared = dict(count=1)
 
     def test_fields_of_091_keep_their_types(self):
         headers = {'dry_run': False, 'attempt': -5, 'to': 'billing', 'subject': 'Köln', 'raw': b'\xff', 'none': None}
@@ -101,8 +101,14 @@ class Converted(Case):
         self.assertEqual((message.properties, message.annotations['x-map'], message.id),
                          ({'x-köln': 1}, {'köln': 2}, b'\xff'))
 
-    def test_each_body_survives_the_way_through_091(self):
-        for body in '{"order": 7}', 'x' * 300000, {'order': 7, 'items': ['cake']}, b'\1\2', [1, 2], 250:
+    def test_a_text_or_binary_value_stays_plain(self):
+        for body in 'Köln', '', 'x' * 300000, b'\0\xff', section(0x77, 'looks encoded'):
+            self.client.send(self.address, body, annotations=annotations(basic_type='order'))
+            properties, got = self.get()
+            self.assertEqual((got, properties.type), (body.encode() if isinstance(body, str) else body, 'order'))
+
+    def test_each_other_body_survives_the_way_through_091(self):
+        for body in {'order': 7, 'items': ['x' * 300000]}, symbol('name'), [1, 2], 250:
             self.client.send(self.address, body)
             properties, encoded = self.get()
             self.assertEqual(properties.type, 'amqp-1.0')
@@ -208,30 +214,17 @@ class Converted(Case):
 
 class ManagementApi(harness.Case):
     def test_it_gets_the_converted_message(self):
-        cluster = self.start(1, tls=True, config={'amqp': {'convert_messages': True}})
+        cluster = self.start(1, tls=True)
         cluster.cli('mailbox create jobs')
         with contextlib.closing(cluster['n1'].proton()) as connection:
-            connection.create_sender('jobs').send(Message('text', properties={'n': 5}))
+            connection.create_sender('jobs').send(Message(['text'], properties={'n': 5}))
         request = json.dumps(dict(count=1, ackmode='ack_requeue_false', encoding='base64')).encode()
         status, text = cluster['n1'].http('/api/queues/%2F/jobs/get', data=request,
                                           headers={'Content-Type': 'application/json'})
         self.assertEqual(status, 200, text)
         message, = json.loads(text)
         self.assertEqual(message['properties'], {'type': 'amqp-1.0', 'headers': {'n': 5}})
-        self.assertEqual(base64.b64decode(message['payload']), section(0x77, 'text'))
-
-
-class AsText(Case):
-    shared = dict(count=1, config={'amqp': {'rabbitmq_compatible': True}})
-
-    def test_fields_stay_text_and_annotations_route_nothing(self):
-        self.publish(headers={'dry_run': False}, reply_to='replies')
-        message, = self.client.take(self.address)
-        self.assertEqual((message.properties, message.reply_to), ({'dry_run': 'false'}, 'replies'))
-        self.declare('copies')
-        self.client.send(self.address, 'text', properties={'n': 5}, annotations=annotations(cc=['copies']))
-        properties, body = self.get()
-        self.assertEqual((body, properties.headers, self.count('copies')), (b'text', {'n': '5'}, 0))
+        self.assertEqual(base64.b64decode(message['payload']), section(0x77, ['text']))
 
 
 if __name__ == '__main__':

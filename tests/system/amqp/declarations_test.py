@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""AMQP 0-9-1, AMQP 1.0 and HTTP follow the same rules for declarations, with and without the section `amqp`."""
+"""AMQP 0-9-1, AMQP 1.0 and HTTP follow the same rules for declarations."""
 
 import json
 import re
@@ -7,7 +7,6 @@ import socket
 import uuid
 
 import pika
-import yaml
 from proton import Message
 from proton.reactor import AtMostOnce
 
@@ -23,7 +22,6 @@ UPDATES = ['--retry-backoff 2s..3s', '--ttl 1h', '--expires 1h', '--max-messages
            '--overflow drop-oldest', '--overflow reject', '--max-deliveries 21', '--ack-timeout 5s', '--retain 1h',
            '--dedup-window 1h', '--dead-letter-exchange amq.direct', '--dead-letter-key other',
            "--dead-letter-exchange '' --dead-letter-key '' --dead-letter failed"]
-MOVERS = yaml.safe_load(re.search('^amqp: .*', (harness.ROOT / 'docs/from-rabbitmq.md').read_text(), re.M)[0])
 
 
 class Protocols(harness.Case):
@@ -126,7 +124,7 @@ class Lenient(Protocols):
 
 
 class Strict(Protocols):
-    shared = dict(tls=True, config={'amqp': {'strict_declarations': True, 'rabbitmq_version': '4.2.0'}})
+    shared = dict(tls=True)
 
     def test_a_declaration_without_effect_is_refused(self):
         self.assertEqual(self.declare('queues', arguments={TTL: 5000}), (200, 200, 204))
@@ -147,8 +145,7 @@ class Strict(Protocols):
 
 
 class Moved(Protocols):
-    """With the configuration of the page for movers."""
-    shared = dict(tls=True, config=MOVERS)
+    shared = dict(tls=True)
 
     def test_the_first_declaration_outlasts_updates(self):
         stream = {'x-queue-type': 'stream', 'x-max-age': '7D', 'x-max-length-bytes': 1 << 30}
@@ -212,31 +209,6 @@ class Moved(Protocols):
 
 
 class Changes(Protocols):
-    def switches(self):
-        """Whether declarations are strict, answers are exact, and the version is RabbitMQ's."""
-        def refuses(queue, **options):
-            try:
-                connection.channel().queue_declare(queue, **options)
-            except pika.exceptions.ChannelClosedByBroker:
-                return True
-            return False
-        with self.cluster['n1'].pika() as connection:
-            return (refuses('q', durable=True, arguments={TTL: 5}), refuses('', arguments={'x-queue-type': 'quorum'}),
-                    connection._impl.server_properties['version'] == '4.2.0')
-
-    def test_one_key_turns_on_the_switches_that_are_not_set(self):
-        self.cluster = self.start()
-        self.do('mailbox create q')
-        self.assertEqual(self.switches(), (False, False, False))
-        for changes, expected in ((MOVERS['amqp'], (True, True, True)),
-                                  (dict(strict_declarations=False), (False, True, True)),
-                                  (dict(strict_declarations=None, exact_answers=False, rabbitmq_version='none'),
-                                   (True, False, False)),
-                                  (dict(rabbitmq_compatible=False, exact_answers=True), (False, True, False))):
-            self.cluster['n1'].configure({'amqp': changes})
-            self.do('node reload n1')
-            harness.until(lambda: self.switches() == expected, str(changes))
-
     def expect_valid_after_upgrade(self, release):
         release.build()
         self.cluster = self.start(tls=True, program=release.mailroomd)
@@ -247,7 +219,7 @@ class Changes(Protocols):
                 self.do('mailbox update @ --max-deliveries 21', program=release.mailroom)
         node.stop()
         node.program = harness.MAILROOMD
-        node.configure({**MOVERS, 'upgrade_trial': '1h'})
+        node.configure({'upgrade_trial': '1h'})
         self.cluster.start()
         self.connect()
         for command in 'cluster status', 'cluster finish-upgrade':

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Addresses of direct reply-to have two forms. amqp.rabbitmq_reply_to chooses the one that programs see."""
+"""Addresses of direct reply-to have two forms. AMQP programs see RabbitMQ's, and can answer to both."""
 
 import contextlib
 import json
@@ -48,9 +48,8 @@ class Case(harness.Case):
         return until(lambda: next(self.replies)[0], 'the reply').routing_key
 
 
-class OwnPrefix(Case):
-    shared = dict(count=1, config={'amqp': {'rabbitmq_compatible': True, 'convert_messages': True}})
-    prefix = OWN
+class Addresses(Case):
+    shared = dict(count=2)
 
     def setUp(self):
         super().setUp()
@@ -62,7 +61,7 @@ class OwnPrefix(Case):
     def test_the_request_and_the_reply_show_one_address(self):
         self.call()
         request = self.request()
-        self.assertTrue(request.reply_to.startswith(self.prefix), request.reply_to)
+        self.assertTrue(request.reply_to.startswith(RABBITMQ), request.reply_to)
         self.assertEqual((request.correlation_id, request.headers), ('7', None))
         self.service.basic_publish('', request.reply_to, b'because', mandatory=True)
         self.assertEqual(self.key_of_reply(), request.reply_to)
@@ -93,7 +92,7 @@ class OwnPrefix(Case):
     def test_a_tenant_needs_no_permission_for_either_form(self):
         site = definitions([hashed('app')], [('app', 'site', '^a_', r'^amq\.default$', '^a_')],
                            vhosts=[{'name': 'site'}])
-        self.cluster = self.start(1, self.shared['config'], tls=True)
+        self.cluster = self.start(1, tls=True)
         self.cluster.cli('definitions apply -', input=site)
         self.connect(user=login('app'), virtual_host='site')
         for address in both_forms(self.address()):
@@ -110,7 +109,7 @@ class OwnPrefix(Case):
             self.assertEqual(self.key_of_reply(), address)
 
     def test_the_management_api_shows_the_same_address_and_accepts_both_forms(self):
-        self.cluster = self.start(1, self.shared['config'], tls=True)
+        self.cluster = self.start(1, tls=True)
         self.connect()
         address = self.address()
         self.call()
@@ -132,7 +131,7 @@ class OwnPrefix(Case):
         replies = client.receiver(None, dynamic=True, options=volatile)
         client.send(f'/queues/{self.name}', 'why', reply_to=replies.link.remote_source.address)
         address = self.request().reply_to
-        self.assertTrue(address.startswith(self.prefix), address)
+        self.assertTrue(address.startswith(RABBITMQ), address)
         self.service.basic_publish('', address, b'because', mandatory=True)
         self.assertEqual(replies.receive().body, b'because')
 
@@ -143,11 +142,6 @@ class OwnPrefix(Case):
             self.assertEqual(self.request().reply_to, name)
             self.service.basic_publish('', name, b'because', mandatory=True)
             self.assertEqual(until(lambda: self.service.basic_get(name)[0], 'the reply').routing_key, name)
-
-
-class RabbitmqPrefix(OwnPrefix):
-    shared = dict(count=2, config={'amqp': {'rabbitmq_reply_to': True, 'convert_messages': True}})
-    prefix = RABBITMQ
 
 
 if __name__ == '__main__':

@@ -10,7 +10,6 @@ from harness import Failed, until
 from trials import amqp091, amqp10, apply, http, rabbitmq, run_as, run_with_checkpoint
 
 TURNS, LOAD = 'round-robin', 'least-loaded'
-STRICT = {'amqp': {'strict_declarations': True}}
 
 
 def queue(name, mode):
@@ -42,7 +41,7 @@ class Case(harness.Case):
 class Rules(Case):
     def setUp(self):
         super().setUp()
-        self.cluster = self.start(tls=True, config=STRICT)
+        self.cluster = self.start(tls=True)
 
     def test_programs_declare_again_after_an_update(self):
         created = 'mailbox create a', f'mailbox create b --dispatch {LOAD}'
@@ -186,7 +185,7 @@ class Live(Case):
 class Upgrade(Case):
     def test_what_0_4_has_stored_without_effect(self):
         earlier.V0_4.build()
-        self.cluster = self.start(program=earlier.V0_4.mailroomd, config=STRICT)
+        self.cluster = self.start(program=earlier.V0_4.mailroomd)
         node = self.cluster['n1']
         policies = json.dumps(rabbitmq(policies=[policy('good', LOAD), policy('bad', 5)]))
 

@@ -70,7 +70,7 @@ class Case(harness.Case):
 
 
 class Ways(Case):
-    shared = dict(count=1, tls=True, config={'amqp': {'strict_declarations': True}})
+    shared = dict(count=1, tls=True)
 
     def setUp(self):
         super().setUp()
@@ -193,8 +193,7 @@ class Release06(Case):
         earlier.V0_6.build()
 
     def test_its_queue_with_the_argument_stays_as_it_is(self):
-        node = self.start(1, tls=True, program=earlier.V0_6.mailroomd,
-                          config={'amqp': {'strict_declarations': True}})['n1']
+        node = self.start(1, tls=True, program=earlier.V0_6.mailroomd)['n1']
         ways = with_arguments(**ORDERED, **QUORUM)
         ways['amqp091'](node, 'q')
         run_as(node, harness.MAILROOMD)

@@ -9,7 +9,6 @@ import earlier
 from harness import bodies, until
 from trials import amqp091, amqp10, apply, http, rabbitmq, run_as, run_with_checkpoint
 
-STRICT = {'amqp': {'strict_declarations': True}}
 JOBS = [str(i) for i in range(5)] + ['bad'] + [str(i) for i in range(5, 20)]
 
 # Each worker fetches all jobs ahead, and dies of the bad one.
@@ -161,7 +160,7 @@ class Case(harness.Case):
 class Setting(Case):
     def setUp(self):
         super().setUp()
-        self.cluster = self.start(tls=True, config=STRICT)
+        self.cluster = self.start(tls=True)
 
     def test_argument_on_new_and_existing_queues(self):
         queue = dict(durable=True, arguments={'x-isolate-retries': 7000})
@@ -226,7 +225,7 @@ class Upgrade(Case):
     def test_what_0_5_has_stored_without_effect(self):
         old = earlier.V0_5
         old.build()
-        self.cluster = self.start(program=old.mailroomd, config=STRICT)
+        self.cluster = self.start(program=old.mailroomd)
         node = self.cluster['n1']
         policies = json.dumps({'policies': [dict(name=name, pattern=f'^{name}$', definition={'isolate-retries': value})
                                             for name, value in (('good', 2000), ('bad', 'soon'))]})

@@ -97,6 +97,12 @@ class FromRabbitMQ(harness.Case):
         self.expect_note(result, 'amq.topic', 'alternate-exchange')
         self.expect_note(result, 'queue work', 'delivery-limit of 20')
 
+    def test_an_export_of_mailroom_has_relied_on_no_default_of_rabbitmq(self):
+        self.apply([], [queue('work', 'quorum')])
+        status, exported = self.cluster['n1'].http(f'/api/definitions/{self.name}')
+        self.assertEqual((status, json.loads(exported)['rabbit_version']), (200, '4.2.0'))
+        self.assertNotIn('delivery-limit', self.cluster.cli('--json definitions apply -', input=exported).stdout)
+
     def test_advice(self):
         """One policy gives the default limit to all quorum queues, and displaces no other policy."""
         result = self.apply([policy('p', '^a', {'max-length': 5})],
@@ -129,7 +135,7 @@ class FromRabbitMQ(harness.Case):
 
 class Declared(harness.Case):
     """The cluster keeps what was said, and derives the settings from that. Each test has a virtual host."""
-    shared = dict(count=1, tls=True, config={'amqp': {'exact_answers': True}})
+    shared = dict(count=1, tls=True)
 
     def setUp(self):
         super().setUp()

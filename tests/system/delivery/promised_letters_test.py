@@ -14,7 +14,6 @@ from harness import until
 from trials import amqp10, apply, http, rabbitmq, run_with_checkpoint
 
 DLX, REJECT = 'reject-publish-dlx', 'reject-publish'
-STRICT = {'amqp': {'rabbitmq_compatible': True}}
 
 
 def limited(target, overflow=DLX, length=2, **more):
@@ -91,7 +90,7 @@ class Case(harness.Case):
 
 
 class OneNode(Case):
-    shared = dict(count=1, config=STRICT, tls=True)
+    shared = dict(count=1, tls=True)
 
     def setUp(self):
         super().setUp()
@@ -277,7 +276,7 @@ class Failover(Case):
 class Upgrade(Case):
     def test_queues_of_0_5_take_either_value_and_make_dead_letters(self):
         earlier.V0_5.build()
-        self.cluster = self.start(1, STRICT, tls=True, program=earlier.V0_5.mailroomd)
+        self.cluster = self.start(1, tls=True, program=earlier.V0_5.mailroomd)
         self.connect()
         dead = self.queue('dead')
         old, plain = self.queue('old', limited(dead)), self.queue('plain', limited(dead, REJECT))

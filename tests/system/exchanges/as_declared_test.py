@@ -33,7 +33,7 @@ class Bindings(harness.Case):
 
 
 class Declared(Bindings):
-    shared = dict(count=1, tls=True, config={'amqp': {'strict_declarations': True}})
+    shared = dict(count=1, tls=True)
 
     def setUp(self):
         super().setUp()

@@ -12,7 +12,7 @@ import harness
 
 
 class Settings(harness.Case):
-    shared = dict(tls=True, config={'amqp': {'strict_declarations': True}})
+    shared = dict(tls=True)
 
     def ask(self, method, path, user=None, headers=None, **body):
         """@ in the path stands for the virtual host of the test."""

@@ -362,23 +362,23 @@ class InPlaceOfRabbitMQ(OneContainer):
         self.assertEqual(volume.stat().st_mode & 0o777, 0o700)
         self.stop_container('mq')
 
-    def starts_compatible(self, root, **environment):
-        self.launch({'MAILROOMD_INSECURE': 'true', **environment}, root=root)
+    def has_record(self, volume, root, **environment):
+        """Runs a node, which must report RabbitMQ's version. True: its folder has the file for a rollback."""
+        self.launch({'MAILROOMD_INSECURE': 'true', **environment}, root=root, mounts=[(volume, '/var/lib/rabbitmq')])
         with self.connect('guest', 'guest') as connection:
-            version = connection._impl.server_properties['version']
+            self.assertEqual(connection._impl.server_properties['version'], '4.2.0')
         self.stop_container('mq')
-        return version == '4.2.0'
+        return (volume / 'mailroom/container-rabbitmq-compatible').exists()
 
-    def test_a_new_folder_of_the_target_rabbitmq_stays_compatible(self):
-        self.assertTrue(self.starts_compatible(root=True, RABBITMQ_DEFAULT_PASS='guest'))
-        self.assertFalse(self.starts_compatible(root=True, MAILROOMD_AMQP_RABBITMQ_COMPATIBLE='false'))
-        self.assertTrue(self.starts_compatible(root=True))
-
-    def test_an_older_folder_keeps_its_behaviour(self):
-        self.assertFalse(self.starts_compatible(root=False, MAILROOMD_DATA='/var/lib/mailroom/mq'))
-        self.assertFalse(self.starts_compatible(root=True, MAILROOMD_DATA='/var/lib/mailroom/mq'))
-        self.assertFalse(self.starts_compatible(root=True, MAILROOMD_DATA='/var/lib/mailroom/${HOSTNAME}'))
-        self.assertTrue(self.starts_compatible(root=True, MAILROOMD_DATA='/var/lib/mailroom/${HOSTNAME}-new'))
+    def test_a_new_folder_of_the_target_rabbitmq_keeps_a_record_for_a_rollback(self):
+        volume = self.folder / 'volume'
+        volume.mkdir()
+        self.assertTrue(self.has_record(volume, root=True))
+        self.assertTrue(self.has_record(volume, root=True, MAILROOMD_AMQP_RABBITMQ_COMPATIBLE='true'))
+        (volume / 'mailroom/container-rabbitmq-compatible').unlink()
+        self.assertFalse(self.has_record(volume, root=True), 'an older folder must roll back to its own behaviour')
+        self.expect_end('MAILROOMD_AMQP_RABBITMQ_COMPATIBLE: .*always',
+                        {'MAILROOMD_INSECURE': 'true', 'MAILROOMD_AMQP_RABBITMQ_COMPATIBLE': 'false'})
 
     def test_stays_closed(self):
         names = '(?s)RABBITMQ_DEFAULT_USER.*MAILROOMD_TLS_FOLDER.*MAILROOMD_INSECURE'
