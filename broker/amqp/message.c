@@ -8,13 +8,14 @@
 #include "amqp/sections.h"
 #include "client/lib/proxy/proxy.h"
 #include "front/stream_start.h"
+#include "model/route.h"
 
 #define USER_HEADER     "user-id"
 #define ID_HEADER       "x-deduplication-header"
 #define EXCHANGE_HEADER "mailroom-exchange"
 #define HEAD_TOO_LARGE  "the properties and annotations are too large, expected at most 65535 bytes"
 
-enum { BODY_SECTIONS_MAX = 65536 };
+enum { BODY_SECTIONS_MAX = 65536, ID_BYTES_MAX = 255 };
 
 /* The fields of the properties section, in their order. */
 enum { MESSAGE_ID = 0, USER_ID = 1, TO = 2, SUBJECT = 3, REPLY_TO = 4, GROUP_ID = 10 };
@@ -388,6 +389,16 @@ static bool is_added(const void *name, size_t size, bool of_stream, bool dead) {
     return is_offset(name, size, of_stream) || (dead && death_annotation_is_place(name, size));
 }
 
+const char *message_published_id(const mr_message *m, size_t *size) {
+    const char *id = mr_message_id(m);
+    if (id) {
+        *size = strlen(id);
+        return id;
+    }
+    id = mr_message_header_get(m, DEAD_ID_HEADER, size); /* a publisher may have written any such header */
+    return id && *size <= ID_BYTES_MAX ? id : NULL;
+}
+
 void message_annotations(const mr_message *m, struct annotations *out) {
     size_t size, kept = 0;
     const void *header = mr_message_header_get(m, ANNOTATIONS_HEADER, &size);
@@ -546,6 +557,8 @@ static void write_properties(const mr_message *m, struct encoder *e) {
         if (field >= 0 && !values[field])
             values[field] = value, sizes[field] = size;
     }
+    if (!values[MESSAGE_ID])
+        values[MESSAGE_ID] = message_published_id(m, &sizes[MESSAGE_ID]);
     value = mr_message_key(m, &size);
     if (size && amqp_is_utf8(value, size))
         values[GROUP_ID] = value, sizes[GROUP_ID] = size;
@@ -557,7 +570,9 @@ static void write_properties(const mr_message *m, struct encoder *e) {
     amqp_write_descriptor(e, PROPERTIES);
     size_t list = amqp_begin(e, AMQP_LIST32);
     for (uint32_t i = 0; i < count; i++)
-        if (values[i])
+        if (values[i] && i == MESSAGE_ID && !amqp_is_utf8(values[i], sizes[i]))
+            amqp_write_bytes(e, AMQP_BINARY8, values[i], sizes[i]);
+        else if (values[i])
             amqp_write_bytes(e, properties[i].name ? properties[i].kind : AMQP_STRING8, values[i], sizes[i]);
         else
             amqp_write_null(e);

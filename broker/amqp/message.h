@@ -54,6 +54,10 @@ struct incoming {
 /* The name of a header that only clients of one protocol can read. */
 bool message_is_head(const void *name, size_t size);
 
+/* The id with which a message was published, also if it is a dead letter now. NULL: it had none. A consumer
+ * of a native message gets it as the message-id, which deduplicates nothing if it is published again. */
+const char *message_published_id(const mr_message *m, size_t *size);
+
 /* The annotations that consumers have added. Each value is well formed. */
 void message_annotations(const mr_message *m, struct annotations *out);
 

@@ -268,6 +268,16 @@ static amqp_field_value_t field_of_header(amqp_bytes_t value) {
                                 .value.bytes = value};
 }
 
+/* As in conversion.h, an id that is no text becomes a header: some clients fail on such a property. */
+static void add_published_id(const mr_message *m, amqp_basic_properties_t *p) {
+    amqp_bytes_t id;
+    id.bytes = (void *)(uintptr_t)message_published_id(m, &id.len);
+    if (!id.bytes || p->_flags & AMQP_BASIC_MESSAGE_ID_FLAG)
+        return;
+    if (!set_text(p, "message-id", strlen("message-id"), id))
+        table_set(&p->headers, bytes_text("x-message-id"), field_of_header(id));
+}
+
 /* For a message of another protocol. Headers that do not fit into a frame are left out. */
 static amqp_basic_properties_t *build_properties(const mr_message *m, amqp_pool_t *pool, bool routed) {
     amqp_basic_properties_t *p = pool_alloc(pool, sizeof *p);
@@ -278,7 +288,7 @@ static amqp_basic_properties_t *build_properties(const mr_message *m, amqp_pool_
                                    .priority = (uint8_t)mr_message_priority(m)};
     if (p->priority)
         p->_flags |= AMQP_BASIC_PRIORITY_FLAG;
-    table_reserve(&p->headers, pool, mr_message_headers(m) + 1);
+    table_reserve(&p->headers, pool, mr_message_headers(m) + 2); /* also for the id and the key */
     for (size_t i = 0; header_at(m, i, &name, &value); i++) {
         /* consumers trust user_id, and only AMQP publishers have it checked */
         bool unchecked = bytes_equal(name, "user-id") && !header_named(m, MESSAGE_AMQP_HEADER).bytes;
@@ -290,6 +300,7 @@ static amqp_basic_properties_t *build_properties(const mr_message *m, amqp_pool_
         bytes += name.len + value.len + FIELD_BYTES;
         p->headers.entries[p->headers.num_entries++] = (amqp_table_entry_t){name, field_of_header(value)};
     }
+    add_published_id(m, p);
     value.bytes = (void *)(uintptr_t)mr_message_key(m, &value.len);
     if (value.len)
         table_set(&p->headers, bytes_text(KEY_HEADER), field_of_header(value));

@@ -6,6 +6,7 @@ import base64
 import calendar
 import contextlib
 import json
+import os
 import uuid
 
 import pika
@@ -212,17 +213,62 @@ class Converted(Case):
         self.assertEqual(receiver.receive().body, b'5')
 
 
+class NativeIds(Case):
+    shared = dict(count=1)
+
+    def test_each_consumer_gets_the_id_unless_the_message_has_a_message_id(self):
+        for words, expected in ((['--id', 'Köln-7'], 'Köln-7'), (['--id', 'x' * 255], 'x' * 255), ([], None),
+                                (['--id', 'hidden', '--header', 'message-id=own'], 'own'),
+                                (['--header', 'mailroom-dead-id=' + 'x' * 256], None)):
+            for _ in range(2):
+                self.cluster.cli('publish', self.name, 'job', *words)
+            self.assertEqual((self.get()[0].message_id, self.client.take(self.address)[0].id), (expected, expected))
+
+    def test_an_id_that_is_no_text_stays_bytes(self):
+        for _ in range(2):
+            self.cluster.cli('publish', self.name, 'job', '--id', os.fsdecode(b'\xff7'))
+        properties, _ = self.get()
+        self.assertEqual((properties.message_id, properties.headers), (None, {'x-message-id': b'\xff7'}))
+        self.assertEqual(self.client.take(self.address)[0].id, b'\xff7')
+
+    def test_a_retry_with_the_same_properties_is_stored(self):
+        address = self.declare('once', message_deduplication=True, cache_ttl=600000)
+        for _ in range(2):
+            self.cluster.cli('publish once job --id 7')
+        self.assertEqual(self.count('once'), 1)
+        _, properties, body = next(self.channel.consume('once', auto_ack=True))
+        self.channel.cancel()
+        self.channel.basic_publish('', 'once', body, properties)
+        self.assertEqual((self.client.take(address)[0].id, self.count('once')), ('7', 0))
+        self.cluster.cli('publish once job --id 8')
+        self.client.sender(address).send(self.client.take(address)[0])
+        self.assertEqual(self.get('once')[0].message_id, '8')
+
+    def test_a_dead_letter_keeps_the_id(self):
+        self.declare('expiring', message_ttl=0, dead_letter_exchange='', dead_letter_routing_key=self.name)
+        for _ in range(2):
+            self.cluster.cli('publish expiring job --id 7')
+        self.assertEqual((self.get()[0].message_id, self.client.take(self.address)[0].id), ('7', '7'))
+
+    def test_an_amqp_message_gains_no_message_id(self):
+        for _ in range(2):
+            self.publish(headers={'x-deduplication-header': '7'})
+        self.assertEqual((self.get()[0].message_id, self.client.take(self.address)[0].id), (None, None))
+
+
 class ManagementApi(harness.Case):
-    def test_it_gets_the_converted_message(self):
+    def test_it_gets_the_converted_message_and_a_native_id(self):
         cluster = self.start(1, tls=True)
         cluster.cli('mailbox create jobs')
         with contextlib.closing(cluster['n1'].proton()) as connection:
             connection.create_sender('jobs').send(Message(['text'], properties={'n': 5}))
-        request = json.dumps(dict(count=1, ackmode='ack_requeue_false', encoding='base64')).encode()
+        cluster.cli('publish jobs native --id 7')
+        request = json.dumps(dict(count=2, ackmode='ack_requeue_false', encoding='base64')).encode()
         status, text = cluster['n1'].http('/api/queues/%2F/jobs/get', data=request,
                                           headers={'Content-Type': 'application/json'})
         self.assertEqual(status, 200, text)
-        message, = json.loads(text)
+        message, native = json.loads(text)
+        self.assertEqual(native['properties']['message_id'], '7')
         self.assertEqual(message['properties'], {'type': 'amqp-1.0', 'headers': {'n': 5}})
         self.assertEqual(base64.b64decode(message['payload']), section(0x77, ['text']))
 
