@@ -410,9 +410,9 @@ static int mailbox_ready(struct bench *b, struct settings_args *s) {
         if (code == MR_OK)
             mr_info_free(info);
     }
+    const struct mailbox_creation creation = {b->mailbox, &(struct settings_request){s->settings}};
     if (code == MR_ENOTFOUND)
-        code = internal_mailbox_create(client, &(struct mailbox_creation){b->mailbox, &s->settings},
-                                       MR_TIMEOUT_DEFAULT, &error);
+        code = internal_mailbox_create(client, &creation, MR_TIMEOUT_DEFAULT, &error);
     return code == MR_OK ? EXIT_DONE : cli_fail(b->cli, &error);
 }
 

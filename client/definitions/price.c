@@ -457,7 +457,9 @@ int change_make(mr_client *client, const struct change *c, mr_error *error) {
     case CHANGE_POLICY_DELETE:
         return mr_policy_delete(client, p->vhost, p->name, p->flags, MR_TIMEOUT_DEFAULT, error);
     case CHANGE_MAILBOX_UPDATE:
-        return internal_mailbox_update(client, c->name, c->fields, &c->settings, MR_TIMEOUT_DEFAULT, error);
+        return internal_mailbox_update(client, c->name,
+                                       &(struct settings_request){c->settings, settings_rows_of(c->fields)},
+                                       MR_TIMEOUT_DEFAULT, error);
     default:
         return mr_vhost_delete(client, c->name, MR_TIMEOUT_DEFAULT, error);
     }

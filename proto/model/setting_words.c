@@ -60,6 +60,20 @@ static bool range_parse(const struct setting *row, const char *text, struct mail
            setting_is_on(row, s) == setting_is_on(row + 1, s);
 }
 
+/* "DURATION,SIZE". */
+static bool joined_parse(const struct setting *row, const char *text, struct mailbox_settings *s) {
+    char duration[SETTING_EXPECTED_BYTES] = "";
+    size_t size = strcspn(text, ",");
+    if (size >= sizeof duration)
+        return false;
+    memcpy(duration, text, size);
+    if (strchr(duration, 'M'))
+        return false; /* minutes, months or megabytes */
+    if (!setting_parse(row, duration, s) || !setting_is_on(row, s))
+        return false; /* "0,5GiB" has a decimal comma */
+    return setting_parse(row + 1, text + size + 1, s);
+}
+
 bool option_is_pair(const struct setting *row) {
     return row + 1 < settings_table + SETTINGS_COUNT && strcmp(row[0].option, row[1].option) == 0;
 }
@@ -69,6 +83,8 @@ bool option_parse(const struct setting *row, const char *text, struct mailbox_se
         return range_parse(row, text, s);
     if (!option_is_pair(row))
         return setting_parse(row, text, s);
+    if (strchr(text, ','))
+        return joined_parse(row, text, s);
     if (*text && text[strlen(text) - 1] == 'M')
         return false; /* minutes, months or megabytes */
     return setting_parse(row, text, s) || setting_parse(row + 1, text, s);
@@ -101,22 +117,7 @@ void option_format(const struct setting *row, const struct mailbox_settings *s, 
                  row->starts_range ? ".." : ",", setting_format(row + 1, s, second));
 }
 
-bool option_parse_joined(const struct setting *row, const char *text, struct mailbox_settings *s) {
+bool option_lacks_unit(const struct setting *row, const char *text) {
     uint64_t number;
-    if (!option_is_pair(row) || row->starts_range)
-        return option_parse(row, text, s);
-    if (number_parse(text, &number) && number)
-        return false; /* seconds or bytes */
-    if (option_parse(row, text, s))
-        return true;
-    char duration[SETTING_EXPECTED_BYTES] = "";
-    size_t size = strcspn(text, ",");
-    if (!text[size] || size >= sizeof duration)
-        return false;
-    memcpy(duration, text, size);
-    if (strchr(duration, 'M'))
-        return false; /* minutes, months or megabytes */
-    if (!setting_parse(row, duration, s) || !setting_is_on(row, s))
-        return false; /* "0,5GiB" has a decimal comma */
-    return setting_parse(row + 1, text + size + 1, s);
+    return option_is_pair(row) && !row->starts_range && number_parse(text, &number) && number;
 }

@@ -7,18 +7,22 @@
 
 /* One setting as people type it, and back. False: invalid, see setting_expected(). */
 bool setting_parse(const struct setting *row, const char *text, struct mailbox_settings *s);
-/* The same for a whole option, which may stand for two settings: "1s..5m". */
+/* The same for a whole option, which may stand for two settings: "1s..5m", "1h,1GiB". */
 bool option_parse(const struct setting *row, const char *text, struct mailbox_settings *s);
 const char *option_expected(const struct setting *row, char out[SETTING_EXPECTED_BYTES]);
 /* This row and the next have one option. Unless they are a range, they are a duration and a size. */
 bool option_is_pair(const struct setting *row);
+/* Returns the first row of this row's option. */
+static inline const struct setting *option_of(const struct setting *row) {
+    return row > settings_table && option_is_pair(row - 1) ? row - 1 : row;
+}
 
 /* Returns the first row of an option such as "max-bytes" or "--max-bytes", or NULL. */
 const struct setting *option_named(const char *name);
-/* Writes all of an option's value, and reads that text. A duration and a size are joined: "1h,1GiB".
- * A value that could be either needs a unit, because a program gets no warning. */
+/* Writes all of an option's value. */
 enum { OPTION_TEXT_BYTES = SETTINGS_TEXT_BYTES_MAX + 1 };
 void option_format(const struct setting *row, const struct mailbox_settings *s, char out[OPTION_TEXT_BYTES]);
-bool option_parse_joined(const struct setting *row, const char *text, struct mailbox_settings *s);
+/* The text is a number without a unit, for an option that takes a duration or a size. It counts as bytes. */
+bool option_lacks_unit(const struct setting *row, const char *text);
 
 #endif

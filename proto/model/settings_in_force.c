@@ -8,8 +8,7 @@
 
 enum {
     FIELDS_LENGTH = SETTINGS_MAX_MESSAGES | SETTINGS_MAX_BYTES,
-    FIELDS_LIMIT = FIELDS_LENGTH | SETTINGS_TTL | SETTINGS_MAX_DELIVERIES | SETTINGS_EXPIRES,
-    FIELDS_TARGET = SETTINGS_DEAD_LETTER | SETTINGS_DEAD_LETTER_EXCHANGE
+    FIELDS_LIMIT = FIELDS_LENGTH | SETTINGS_TTL | SETTINGS_MAX_DELIVERIES | SETTINGS_EXPIRES
 };
 
 static bool is_default(const struct mailbox_settings *s, uint32_t fields) {
@@ -52,8 +51,8 @@ static bool policy_wins(const struct mailbox_settings *policy, uint32_t field, c
         return is_lower(policy, s, field);
     if (field == SETTINGS_ACK_TIMEOUT)
         return is_lower(policy, s, field) || (open && !(d->said.fields & field) && has_default_timeout(s));
-    if (field & FIELDS_TARGET)
-        return !is_default(policy, field) && is_default(s, FIELDS_TARGET) &&
+    if (field & SETTINGS_TARGETS)
+        return !is_default(policy, field) && is_default(s, SETTINGS_TARGETS) &&
                strcmp(policy->dead_letter, mailbox) != 0;
     /* With the default exchange, a key of its own would let the mailbox's user publish to any queue. */
     if (field == SETTINGS_DEAD_LETTER_KEY)
@@ -143,7 +142,7 @@ static void settle_dead_letters(const struct policy *const policies[POLICY_LAYER
     for (int i = 0; i < POLICY_LAYERS; i++) {
         if (!policies[i] || !policies[i]->typed)
             continue;
-        if (causes_open && d->policies[i].fields & FIELDS_TARGET && causes_imply(s))
+        if (causes_open && d->policies[i].fields & SETTINGS_TARGETS && causes_imply(s))
             d->policies[i].fields |= SETTINGS_DEAD_LETTER_ON;
         if (!strategy->has_strategy)
             strategy = &policies[i]->said;

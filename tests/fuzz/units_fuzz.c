@@ -11,10 +11,10 @@
 static void check_option(const struct setting *row, const char *text) {
     struct mailbox_settings s = {0}, again = {0};
     char written[OPTION_TEXT_BYTES];
-    if (option_named(row->option) != row || !option_parse_joined(row, text, &s))
+    if (option_named(row->option) != row || !option_parse(row, text, &s))
         return;
     option_format(row, &s, written);
-    CHECK(option_parse_joined(row, written, &again) && settings_equal(&s, &again));
+    CHECK(option_parse(row, written, &again) && settings_equal(&s, &again));
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {

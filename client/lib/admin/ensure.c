@@ -17,28 +17,27 @@ static int64_t left_ms(usec_t deadline) {
 }
 
 /* Fails if the program could not use the mailbox for what its settings ask. */
-static int check_kind(const mr_resolved *found, const struct mailbox_settings *wanted, mr_error *error) {
-    const struct mailbox_settings has = internal_in_force(found->declared);
-    if (has.stream != wanted->stream)
-        return error_set(error, MR_EEXISTS, "mailbox %s already exists, and is %s", found->mailbox,
-                         has.stream ? "a stream" : "not a stream");
-    if (has.owner[0])
-        return error_set(error, MR_EEXISTS, "mailbox %s already exists, and is temporary", found->mailbox);
-    if (wanted->ordered_keys && !has.ordered_keys)
+static int check_fit(const char *mailbox, const struct redeclaration *r, mr_error *error) {
+    const struct setting *refused = redeclare_refusal(r);
+    const char *name = refused ? refused->option + strlen("--") : NULL;
+    if (refused && refused->role == ROLE_KIND)
+        return error_set(error, MR_EEXISTS, "mailbox %s already exists, and is %s %s", mailbox,
+                         setting_is_on(refused, &r->existing->own) ? "a" : "not a", name);
+    if (r->existing->own.owner[0])
+        return error_set(error, MR_EEXISTS, "mailbox %s already exists, and is temporary", mailbox);
+    if (refused)
         return error_set(error, MR_EEXISTS,
-                         "mailbox %s already exists without ordered-keys, which is fixed when a mailbox is "
-                         "created",
-                         found->mailbox);
+                         "mailbox %s already exists without %s, which is fixed when a mailbox is created",
+                         mailbox, name);
     return MR_OK;
 }
 
-static void notice_ignored(mr_client *c, const mr_resolved *found, const struct mailbox_settings *wanted) {
-    const struct declaration declared = internal_declaration(found->declared);
+static void notice_ignored(mr_client *c, const char *mailbox, const struct redeclaration *r) {
     mr_error detail;
     error_set(&detail, MR_EEXISTS,
-              "mailbox '%.128s' exists, so these settings are not in force: ", found->mailbox);
+              "mailbox '%.128s' exists, so these settings are not in force: ", mailbox);
     char *end = detail.text + strlen(detail.text);
-    if (!mismatch_describe(wanted, &declared, end, sizeof detail.text - (size_t)(end - detail.text)))
+    if (!mismatch_describe(r, end, sizeof detail.text - (size_t)(end - detail.text)))
         return;
     client_lock(c);
     if (notices_have_room(c))
@@ -46,8 +45,18 @@ static void notice_ignored(mr_client *c, const mr_resolved *found, const struct 
     client_unlock(c);
 }
 
+static int compare(mr_client *c, const mr_resolved *found, const struct settings_request *wanted,
+                   mr_error *error) {
+    const struct declaration existing = internal_declaration(found->declared);
+    const struct redeclaration r = {BY_ENSURE, wanted, &existing};
+    int code = check_fit(found->mailbox, &r, error);
+    if (code == MR_OK)
+        notice_ignored(c, found->mailbox, &r);
+    return code;
+}
+
 /* Returns MR_ENOTFOUND if the mailbox is missing. If `wanted` is NULL, any kind will do. */
-static int look_up(mr_client *c, const char *mailbox, const struct mailbox_settings *wanted, usec_t deadline,
+static int look_up(mr_client *c, const char *mailbox, const struct settings_request *wanted, usec_t deadline,
                    mr_error *error) {
     const mr_resolved *found;
     int code = mailbox_resolve(c, mailbox, wanted, left_ms(deadline), &found, error);
@@ -56,30 +65,29 @@ static int look_up(mr_client *c, const char *mailbox, const struct mailbox_setti
     if (!found->declared)
         code = error_set(error, MR_ENOTFOUND, "mailbox '%.200s' not found", mailbox);
     else if (wanted)
-        code = check_kind(found, wanted, error);
-    if (code == MR_OK && wanted)
-        notice_ignored(c, found, wanted);
+        code = compare(c, found, wanted, error);
     mr_info_free(found);
     return code;
 }
 
-int mailbox_ensure(mr_client *c, const char *mailbox, const struct mailbox_settings *settings,
+int mailbox_ensure(mr_client *c, const char *mailbox, const struct settings_request *request,
                    int64_t timeout_ms, mr_error *error) {
-    struct mailbox_settings wanted;
+    struct settings_request wanted;
     struct err_detail detail;
     usec_t deadline;
     int code = client_wait_start(c, timeout_ms, &deadline, error);
     if (code != MR_OK)
         return code;
-    if (settings)
-        wanted = settings_to_send(settings);
+    if (request)
+        wanted = *request;
     else
-        settings_default(&wanted);
-    if (settings_check(&wanted, &detail) != ERR_OK)
+        request_init(&wanted);
+    request_complete(&wanted);
+    if (settings_check(&wanted.values, &detail) != ERR_OK)
         return error_from(error, &detail);
     const struct mailbox_creation creation = {mailbox, &wanted};
     for (int i = 0; i < ATTEMPTS; i++) {
-        code = look_up(c, mailbox, settings ? &wanted : NULL, deadline, error);
+        code = look_up(c, mailbox, request ? &wanted : NULL, deadline, error);
         if (code != MR_ENOTFOUND)
             return code;
         if (!name_valid(mailbox)) /* a queue address only finds a mailbox */
@@ -93,9 +101,10 @@ int mailbox_ensure(mr_client *c, const char *mailbox, const struct mailbox_setti
 
 int mr_mailbox_ensure(mr_client *c, const char *mailbox, const mr_settings *settings, int64_t timeout_ms,
                       mr_error *error) {
-    struct mailbox_settings wanted;
-    int code = settings_take(settings, NULL, &wanted, error);
+    struct mailbox_settings values;
+    int code = settings_take(settings, NULL, &values, error);
     if (code != MR_OK)
         return code;
+    const struct settings_request wanted = request_of_values(&values);
     return mailbox_ensure(c, mailbox, settings ? &wanted : NULL, timeout_ms, error);
 }

@@ -7,19 +7,13 @@
 
 _Static_assert(MR_SETTING_BYTES >= (int)OPTION_TEXT_BYTES, "programs rely on this size");
 
-struct named_settings {
-    struct mailbox_settings values;
-    uint32_t fields;   /* enum settings_field */
-    const char *fixed; /* The name of a setting that no update can change, or NULL. */
-};
-
 static int unknown_name(const char *name, mr_error *error) {
     return error_set(error, MR_EINVALID,
                      "unknown setting '%.80s', expected an option of 'mailroom mailbox create'",
                      name ? name : "");
 }
 
-static int add_setting(struct named_settings *all, const mr_setting *given, mr_error *error) {
+static int add_setting(struct settings_request *all, const mr_setting *given, mr_error *error) {
     char expected[SETTING_EXPECTED_BYTES];
     const struct setting *row = option_named(given->name);
     if (!row)
@@ -28,18 +22,14 @@ static int add_setting(struct named_settings *all, const mr_setting *given, mr_e
     if (!given->value)
         return error_set(error, MR_EINVALID, "%s has no value, expected %s", name,
                          option_expected(row, expected));
-    if (!option_parse_joined(row, given->value, &all->values))
+    if (option_lacks_unit(row, given->value) || !request_add(all, row, given->value))
         return error_set(error, MR_EINVALID, "%s '%.80s' is not valid, expected %s", name, given->value,
                          option_expected(row, expected));
-    all->fields |= row->update;
-    if (!row->update)
-        all->fixed = name;
     return MR_OK;
 }
 
-static int parse_all(const mr_setting *given, size_t count, struct named_settings *out, mr_error *error) {
-    *out = (struct named_settings){0};
-    settings_default(&out->values);
+static int parse_all(const mr_setting *given, size_t count, struct settings_request *out, mr_error *error) {
+    request_init(out);
     int code = count ? argument_check(given, "settings", error) : MR_OK;
     for (size_t i = 0; i < count && code == MR_OK; i++)
         code = add_setting(out, &given[i], error);
@@ -48,24 +38,25 @@ static int parse_all(const mr_setting *given, size_t count, struct named_setting
 
 int mr_mailbox_ensure_with(mr_client *c, const char *mailbox, const mr_setting *settings, size_t count,
                            int64_t timeout_ms, mr_error *error) {
-    struct named_settings all;
+    struct settings_request all;
     int code = parse_all(settings, count, &all, error);
     if (code != MR_OK)
         return code;
-    return mailbox_ensure(c, mailbox, count ? &all.values : NULL, timeout_ms, error);
+    return mailbox_ensure(c, mailbox, count ? &all : NULL, timeout_ms, error);
 }
 
 int mr_mailbox_update_with(mr_client *c, const char *mailbox, const mr_setting *settings, size_t count,
                            int64_t timeout_ms, mr_error *error) {
-    struct named_settings all;
+    struct settings_request all;
     int code = parse_all(settings, count, &all, error);
     if (code != MR_OK)
         return code;
-    if (all.fixed)
-        return error_set(error, MR_EINVALID, "%s is fixed when a mailbox is created", all.fixed);
+    const struct setting *fixed = request_fixed(&all);
+    if (fixed)
+        return error_set(error, MR_EINVALID, "%s is fixed when a mailbox is created", fixed->option + strlen("--"));
     if (!count)
         return error_set(error, MR_EINVALID, "expected at least one setting to change");
-    return internal_mailbox_update(c, mailbox, all.fields, &all.values, timeout_ms, error);
+    return internal_mailbox_update(c, mailbox, &all, timeout_ms, error);
 }
 
 static int write_value(const struct setting *row, const mr_declared *mailbox, char *value, size_t size,

@@ -50,7 +50,7 @@ Test(settings, an_update_changes_only_the_settings_that_it_names) {
         struct mailbox_settings given = changed(row), s;
         settings_default(&s);
         settings_merge(&s, &given, ~row->update);
-        cr_assert_str_eq(settings_difference(&s, &given), row->option + 2);
+        cr_assert_eq(settings_differences(&s, &given), setting_bit(row));
         settings_merge(&s, &given, row->update);
         cr_assert_eq(settings_equal(&s, &given), row->update != 0, "%s", row->name);
     }

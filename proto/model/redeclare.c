@@ -1,0 +1,121 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "model/redeclare.h"
+
+#include "model/policies.h"
+
+enum difference {
+    SAME,
+    OTHER_KIND,
+    MISSING_PROMISE,
+    DECIDED_SWITCH, /* an update or a policy has set the switch since the program was written */
+    DECIDED,        /* the same for another setting */
+    CHANGING,
+    FIXED,
+    LEFT_OUT, /* the request does not name the setting, or names only some of the mailbox's words */
+    DIFFERENCES
+};
+
+#define ACCEPT REDECLARE_ACCEPT
+#define REPORT REDECLARE_REPORT
+#define UPDATE REDECLARE_UPDATE
+#define REFUSE REDECLARE_REFUSE
+
+/*
+ * The columns differ for these reasons:
+ *
+ *   create   promises a mailbox with exactly these settings. Only a switch is excused: a running mailbox is
+ *            meant to be switched, and its programs must still start.
+ *   ensure   promises a mailbox that the program can use. An operator may tune it, and other programs may
+ *            know more settings.
+ *   AMQP     is as lenient as ensure, but compares omitted arguments, as RabbitMQ does.
+ *   apply    is the operator's own word, so it changes whatever can change. A file begins with the settings
+ *            of the mailbox, so only a shorter list of words counts as left out.
+ */
+/* clang-format off */
+static const enum redeclare_answer answers[DIFFERENCES][REDECLARERS] = {
+    /*                   create  ensure  AMQP    apply */
+    [SAME]            = {ACCEPT, ACCEPT, ACCEPT, ACCEPT},
+    [OTHER_KIND]      = {REFUSE, REFUSE, REFUSE, REFUSE},
+    [MISSING_PROMISE] = {REFUSE, REFUSE, REFUSE, REFUSE},
+    [DECIDED_SWITCH]  = {ACCEPT, ACCEPT, ACCEPT, UPDATE},
+    [DECIDED]         = {REFUSE, ACCEPT, ACCEPT, UPDATE},
+    [CHANGING]        = {REFUSE, REPORT, REPORT, UPDATE},
+    [FIXED]           = {REFUSE, REPORT, REPORT, REFUSE},
+    [LEFT_OUT]        = {REFUSE, ACCEPT, REPORT, UPDATE},
+};
+/* clang-format on */
+
+static bool can_change(const struct setting *row, const struct mailbox_settings *has,
+                       const struct mailbox_settings *wanted) {
+    if (SETTING_IS(row, dispatch))
+        return dispatch_may_become(has->dispatch, wanted->dispatch);
+    return row->update;
+}
+
+/* A program that is older than a switch asks for any of its modes, or leaves the switch off. */
+static bool is_decided_switch(const struct setting *row, const struct declaration *d,
+                              const struct mailbox_settings *wanted) {
+    if (row->role != ROLE_SWITCH || !(row->update & (d->chosen | settings_from_policies(d))))
+        return false;
+    return row->words || !setting_is_on(row, wanted);
+}
+
+/* A mailbox has one target for its dead letters, of either kind. */
+static uint32_t decided_fields(const struct declaration *d) {
+    uint32_t fields = declaration_updated(d) | settings_from_policies(d);
+    return fields & SETTINGS_TARGETS ? fields | SETTINGS_TARGETS : fields;
+}
+
+static bool is_left_out(const struct setting *row, const struct settings_request *asked,
+                        const struct mailbox_settings *has) {
+    if (!request_names(asked, row))
+        return true;
+    if (row->type != SETTING_CHOICES)
+        return false;
+    return !(setting_get(&asked->values, row->place) & ~setting_get(has, row->place));
+}
+
+static enum difference classify(const struct redeclaration *r, const struct setting *row) {
+    const struct mailbox_settings *wanted = &r->asked->values, *has = &r->existing->own;
+    if (!setting_differs(row, wanted, has))
+        return SAME;
+    if (row->role == ROLE_KIND)
+        return OTHER_KIND;
+    if (row->role == ROLE_PROMISE && setting_is_on(row, wanted))
+        return MISSING_PROMISE;
+    bool changes = can_change(row, has, wanted);
+    if (changes && is_decided_switch(row, r->existing, wanted))
+        return DECIDED_SWITCH;
+    if (changes && row->update & decided_fields(r->existing))
+        return DECIDED;
+    if (is_left_out(row, r->asked, has))
+        return LEFT_OUT;
+    return changes ? CHANGING : FIXED;
+}
+
+enum redeclare_answer redeclare_answer(const struct redeclaration *r, const struct setting *row) {
+    return answers[classify(r, row)][r->by];
+}
+
+uint64_t redeclare_rows(const struct redeclaration *r, enum redeclare_answer answer) {
+    uint64_t rows = 0;
+    SETTINGS_FOREACH(row) {
+        if (redeclare_answer(r, row) == answer)
+            rows |= setting_bit(row);
+    }
+    return rows;
+}
+
+/* A kind or a promise goes first, because other differences may only follow from it. */
+const struct setting *redeclare_refusal(const struct redeclaration *r) {
+    const struct setting *first = NULL;
+    SETTINGS_FOREACH(row) {
+        if (redeclare_answer(r, row) != REDECLARE_REFUSE)
+            continue;
+        if (row->role == ROLE_KIND || row->role == ROLE_PROMISE)
+            return row;
+        if (!first)
+            first = row;
+    }
+    return first;
+}

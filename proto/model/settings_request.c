@@ -1,0 +1,60 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "model/settings_request.h"
+
+#include "model/setting_words.h"
+
+void request_init(struct settings_request *r) {
+    *r = (struct settings_request){0};
+    settings_default(&r->values);
+}
+
+struct settings_request request_of_values(const struct mailbox_settings *values) {
+    struct settings_request r = {.values = *values};
+    struct mailbox_settings unasked;
+    settings_default(&unasked);
+    if (values->limit_ready) {
+        unasked.overflow = values->overflow;
+        unasked.ack_timeout = QUEUE_ACK_TIMEOUT_US;
+    }
+    SETTINGS_FOREACH(row) {
+        if (setting_differs(row, values, &unasked))
+            r.named |= setting_bit(row);
+    }
+    return r;
+}
+
+struct settings_request request_of_fields(const struct mailbox_settings *values, uint32_t fields) {
+    return (struct settings_request){.values = *values, .named = settings_rows_of(fields)};
+}
+
+bool request_add(struct settings_request *r, const struct setting *option, const char *text) {
+    r->named |= setting_bit(option);
+    if (option_is_pair(option))
+        r->named |= setting_bit(option + 1);
+    return option_parse(option, text, &r->values);
+}
+
+void request_complete(struct settings_request *r) {
+    struct mailbox_settings *s = &r->values;
+    s->no_default |= s->stream;
+    settings_imply_route(s);
+    SETTINGS_FOREACH_DERIVED(row) {
+        setting_put(s, row->place, 0);
+    }
+    SETTINGS_FOREACH(row) { /* so that mr_settings can repeat each stored value */
+        if (row->type == SETTING_DURATION)
+            setting_put(s, row->place, (setting_get(s, row->place) + USEC_MS - 1) / USEC_MS * USEC_MS);
+    }
+}
+
+uint32_t request_fields(const struct settings_request *r) {
+    return settings_fields_of(r->named);
+}
+
+const struct setting *request_fixed(const struct settings_request *r) {
+    SETTINGS_FOREACH(row) {
+        if (request_names(r, row) && !row->update)
+            return row;
+    }
+    return NULL;
+}
