@@ -210,7 +210,7 @@ static enum err read_retired(struct reader *r, const yaml_node_t *value, void *f
     if (e || is_on)
         return e;
     return REFUSE(r, value, "AMQP now always behaves as with true: adapt your programs as CHANGELOG.md says "
-                            "for 0.8.0, and remove this setting");
+                            "for 0.8.0, remove this setting, and reload or restart the node");
 }
 
 /* Clients parse it, so it has exactly three numbers. */

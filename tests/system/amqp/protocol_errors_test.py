@@ -165,7 +165,8 @@ class WithLogins(harness.Case):
             pieces = []
             pika.data.encode_table(pieces, {'LOGIN': admin.name, 'PASSWORD': secret})
             with contextlib.closing(stranger(self.node)) as wire:
-                wire.send_on(0, Connection.StartOk({}, 'AMQPLAIN', b''.join(pieces[1:])))
+                properties = {'capabilities': {'authentication_failure_close': True}}
+                wire.send_on(0, Connection.StartOk(properties, 'AMQPLAIN', b''.join(pieces[1:])))
                 self.assertEqual(wire.methods(2), ['Connection.Start', expected])
 
     def ask(self, method, path, body=None):

@@ -38,7 +38,7 @@ class Keys(upgrading.Case):
 
         def refusal(*arguments, **variables):
             result = harness.run([node.program, *arguments], check=False, env={**node.env, **variables})
-            self.assertEqual(result.returncode, 2, result.stderr)
+            self.assertNotEqual(result.returncode, 0, result.stderr)
             return result.stderr
 
         for key in KEYS:

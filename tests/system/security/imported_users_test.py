@@ -6,7 +6,7 @@ import json
 import types
 
 import pika
-import proton.utils
+import proton
 
 import harness
 from logins import ALL, definitions, hashed, login
@@ -119,8 +119,8 @@ class Imported(harness.Case):
                 self.cluster.user('shop', '--consume vh.shop.*'), 'shpo'):
             with self.assertRaisesRegex(pika.exceptions.AMQPConnectionError, '530'):
                 self.node.pika(user, virtual_host=vhost)
-        with self.assertRaisesRegex(proton.utils.ConnectionClosed, 'unauthorized-access'):
-            self.node.proton(login('boss')).create_sender('q')
+        with self.assertRaisesRegex(proton.ConnectionException, 'disconnected'):
+            self.node.proton(login('boss'))
         self.expect(login('boss'), 'empty', [(403, 'queue_declare', 'q')])
         harness.until(lambda: not self.has_hash('boss'), 'a key in place of the hash')
         self.cluster.cli('user revoke boss --vhost empty', user=self.native('boss'))

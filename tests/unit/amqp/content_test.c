@@ -97,9 +97,10 @@ Test(content, large_properties_span_several_headers) {
     empty_amqp_pool(&pool);
 }
 
+/* Neither of the last two headers is the head of this message. */
 Test(content, native_headers_become_properties) {
     mr_header headers[] = {
-        {"reply-to", "back", 4}, {"size", "\xff", 1}, {"amqp", "\0Su\xa0\x03", 5}, {"amqp-0-9-1", "x", 1}};
+        {"reply-to", "back", 4}, {"size", "\xff", 1}, {"amqp", "\0Su\xa0\x04", 5}, {"amqp-0-9-1", "x", 1}};
     mr_publication p = {.payload = "one", .payload_size = 3, .headers = headers, .headers_count = 4};
     init_amqp_pool(&pool, 4096);
     expect_content(&p, "", "orders",
