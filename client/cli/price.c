@@ -5,6 +5,7 @@
 #include <strings.h>
 #include <unistd.h>
 
+#include "client/definitions/cautions.h"
 #include "client/definitions/policy_limits.h"
 #include "client/json/declared.h"
 
@@ -140,19 +141,10 @@ static bool is_refusal(int code) {
            code == MR_EFULL;
 }
 
-static void warn_of_change(const struct cli *cli, struct price *p, const struct change *c) {
-    struct mailbox_settings in_force;
-    mr_error unused;
-    if (c->kind == CHANGE_POLICY_SET) {
-        json_t *warnings = policy_limit_warnings(price_plan(p), &c->policy);
-        for (size_t i = 0; i < json_array_size(warnings); i++)
-            cli_warn(cli, "%s", json_string_value(json_array_get(warnings, i)));
-        json_decref(warnings);
-    } else if (c->kind == CHANGE_MAILBOX_UPDATE && price_settings(p, c->name, &in_force, &unused)) {
-        const char *warning = settings_drop_warning(&in_force, c->fields);
-        if (warning)
-            cli_warn(cli, "%s", warning);
-    }
+void warnings_print(const struct cli *cli, json_t *warnings) {
+    for (size_t i = 0; i < json_array_size(warnings); i++)
+        cli_warn(cli, "%s", json_string_value(json_array_get(warnings, i)));
+    json_decref(warnings);
 }
 
 bool change_begin(struct cli *cli, const struct change *c, struct consent consent, struct price **p,
@@ -161,7 +153,8 @@ bool change_begin(struct cli *cli, const struct change *c, struct consent consen
     *p = price_new(cli->client);
     bool added = price_add(*p, c, PRICE_ANY, &error);
     if (added)
-        warn_of_change(cli, *p, c);
+        warnings_print(cli, c->kind == CHANGE_POLICY_SET ? policy_limit_warnings(price_plan(*p), &c->policy)
+                                                         : cautions_of_price(*p, false));
     if (!added && (consent.dry_run || !is_refusal(error.code)))
         *code = cli_fail(cli, &error);
     else if (consent.dry_run)

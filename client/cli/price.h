@@ -37,5 +37,7 @@ int change_end(struct cli *cli, struct price *p, const mr_error *error);
 /* Both, with change_make between them. */
 int change_run(struct cli *cli, const struct change *c, struct consent consent, const char *done,
                const char *name);
+/* Takes ownership of the array of texts. */
+void warnings_print(const struct cli *cli, json_t *warnings);
 
 #endif

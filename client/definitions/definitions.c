@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "client/definitions/apply.h"
+#include "client/definitions/cautions.h"
 #include "client/definitions/vhosts.h"
 
 /* ---- results ---- */
@@ -136,7 +137,6 @@ static void run_pass(struct apply *a) {
                   (const char *const[]){"mailboxes", "policies", "exchanges", "users", "vhosts", NULL});
     json_t *exchanges = document_named(d, d->root, "exchanges"), *users = document_named(d, d->root, "users");
     a->defined = document_named(d, d->root, "mailboxes");
-    a->defined_exchanges = exchanges;
     a->exchanges = (struct exchanges){0};
     if (!a->existing.by_name)
         internal_exchanges(a->client, NULL, MR_TIMEOUT_DEFAULT, &a->exchanges, &a->error);
@@ -147,6 +147,9 @@ static void run_pass(struct apply *a) {
     exchanges_apply(a, exchanges); /* dead letters that wait for a new exchange need its bindings soon */
     bindings_apply(a, exchanges);
     postponed_apply(a);
+    json_t *cautions = a->writes || !is_good(a) ? NULL : cautions_of_price(a->result->price, true);
+    json_array_extend(a->result->warnings, cautions);
+    json_decref(cautions);
     vhosts_finish(a);
     users_apply(a, users);
     price_plan_exchanges(a->result->price, NULL);

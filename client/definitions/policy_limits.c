@@ -3,8 +3,8 @@
 
 #include <string.h>
 
-#include "client/definitions/values.h"
 #include "model/removal.h"
+#include "model/setting_notes.h"
 
 enum limit { LIMIT_AGE, LIMIT_HISTORY, LIMIT_BYTES, LIMITS };
 
@@ -27,7 +27,7 @@ static const char *obstacle(const struct policy *p, const struct change_plan_mai
             return NULL;
         return policy_is_for_streams(p)
                    ? "another policy goes first"
-                   : "a stream needs --apply-to streams, and only settings that streams have";
+                   : "a stream needs apply-to streams, and only settings that streams have";
     }
     bool is_operators_size = policy_layer(p) == POLICY_OF_OPERATOR && limit != LIMIT_AGE;
     if (is_operators_size && wanted == next->in_force.stream_cap)
@@ -44,7 +44,7 @@ static const char *obstacle(const struct policy *p, const struct change_plan_mai
 
 static void warn_of_limit(json_t *warnings, const struct change_plan *plan, const struct policy *p,
                           enum limit limit) {
-    static const char *const options[LIMITS] = {"the age of --retain", "the size of --retain", "--max-bytes"};
+    static const char *const options[LIMITS] = {"the age of retain", "the size of retain", "max-bytes"};
     const struct change_plan_mailbox *first = NULL;
     size_t others = 0;
     for (const struct change_plan_mailbox *m = plan->mailboxes; m; m = m->hh.next) {
@@ -69,11 +69,16 @@ static void warn_of_drops(json_t *warnings, const struct change_plan *plan, cons
     for (const struct change_plan_mailbox *m = plan->mailboxes; m; m = m->hh.next) {
         if (!m->planned || strcmp(m->planned->policies[policy_layer(p)], p->name) != 0)
             continue;
-        const char *warning = settings_drop_warning(&m->planned->in_force, p->fields);
-        if (warning) {
-            json_array_append_new(warnings, json_sprintf("in mailboxes such as %s, %s", m->name, warning));
+        struct caution all[CAUTIONS_MAX];
+        const struct declaration d = {.own = m->planned->in_force};
+        size_t count = settings_cautions(p->fields, false, &d.own, &d, all),
+               before = json_array_size(warnings);
+        for (size_t i = 0; i < count; i++)
+            if (all[i].row->update & (SETTINGS_TTL | SETTINGS_OVERFLOW))
+                json_array_append_new(warnings,
+                                      json_sprintf("in mailboxes such as %s, %s", m->name, all[i].text));
+        if (json_array_size(warnings) > before)
             return;
-        }
     }
 }
 

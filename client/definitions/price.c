@@ -383,6 +383,7 @@ static void try_update(struct attempt *a, const struct change *c) {
         return;
     settings_merge(&next.own, &c->settings, c->fields);
     next.chosen |= c->fields & DECLARATION_CHOOSABLE;
+    next.asked |= c->fields;
     check(a, settings_check(&next.own, &detail), &detail);
     if (!goes_on(a))
         return;
@@ -427,10 +428,11 @@ bool price_add(struct price *p, const struct change *c, enum price_limit limit, 
 }
 
 void price_create(struct price *p, const char *mailbox, const struct mailbox_settings *own,
-                  const char *arguments, unsigned chosen) {
+                  const char *arguments, unsigned chosen, uint32_t asked) {
     struct change_plan_mailbox *m = change_plan_add_mailbox(&p->plan, mailbox, arguments);
     m->planned = xcalloc(1, sizeof *m->planned);
     m->planned->chosen = chosen;
+    m->planned->asked = asked;
     m->planned->own = *own;
 }
 
@@ -440,11 +442,11 @@ bool price_settings(struct price *p, const char *mailbox, struct mailbox_setting
     const struct change_plan_mailbox *m = change_plan_mailbox(&p->plan, mailbox, error);
     if (!m)
         return false;
-    change_plan_state_of(&p->plan, m, &planned);
     if (!m->info) {
-        change_plan_choose(&p->plan, m, NULL, &planned);
-        change_plan_derive(&p->plan, m, NULL, &planned);
+        change_plan_choose(&p->plan, m, NULL, m->planned);
+        change_plan_derive(&p->plan, m, NULL, m->planned);
     }
+    change_plan_state_of(&p->plan, m, &planned);
     *out = planned.in_force;
     return true;
 }

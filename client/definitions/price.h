@@ -42,7 +42,7 @@ bool price_add(struct price *p, const struct change *c, enum price_limit limit, 
 const char *price_refusal(const struct price *p);
 /* Notes a mailbox that will be created, for price_settings. arguments may be NULL. */
 void price_create(struct price *p, const char *mailbox, const struct mailbox_settings *own,
-                  const char *arguments, unsigned chosen);
+                  const char *arguments, unsigned chosen, uint32_t asked);
 /* The exchanges and bindings that will exist beside the cluster's; NULL: none. The caller keeps the table. */
 void price_plan_exchanges(struct price *p, const struct exchanges *table);
 /* Counts again. True: the losses have grown by more than a tenth. */

@@ -9,8 +9,6 @@
 #include "base/now.h"
 #include "base/units.h"
 #include "client/include/mailroom.h"
-#include "model/dead_letter_causes.h"
-#include "model/setting_notes.h"
 
 bool option_misleads(const struct setting *row, const char *text, char out[VALUE_WARNING_BYTES]) {
     uint64_t number;
@@ -61,49 +59,4 @@ bool from_misleads(const struct from_arg *from, char out[VALUE_WARNING_BYTES]) {
     snprintf(out, VALUE_WARNING_BYTES, "%" PRIu64 " is an offset; write a date like %s", offset,
              is_date ? date : "2026-01-31T12:00:00Z");
     return is_date || offset >= 1000000000; /* seconds since 1970 */
-}
-
-const char *settings_drop_warning(const struct mailbox_settings *s, uint32_t fields) {
-    static const char *const warnings[] = {
-        [DEAD_LETTER_ON_EXPIRED] =
-            "expired messages do not become dead letters; add expired to --dead-letter-on",
-        [DEAD_LETTER_ON_OVERFLOW] =
-            "messages dropped at the limit do not become dead letters; add overflow to --dead-letter-on",
-        [CAUSES_OF_QUEUES] = "expired messages and those dropped at the limit do not become dead letters; "
-                             "set --dead-letter-on to expired,overflow"};
-    const uint32_t relevant = SETTINGS_TTL | SETTINGS_MAX_MESSAGES | SETTINGS_MAX_BYTES | SETTINGS_OVERFLOW |
-                              SETTINGS_DEAD_LETTER | SETTINGS_DEAD_LETTER_EXCHANGE | SETTINGS_DEAD_LETTER_ON;
-    return fields & relevant ? warnings[causes_dropped(s)] : NULL;
-}
-
-const char *settings_order_warning(const struct mailbox_settings *s) {
-    if (!s->ordered_keys || s->max_deliveries)
-        return NULL;
-    return s->ttl || s->ttl_zero ? "without --max-deliveries, a poison message stops its key until it expires"
-                                 : "without --max-deliveries, a poison message stops its key for good";
-}
-
-size_t settings_warnings(const struct mailbox_settings *s, uint32_t fields,
-                         const char *out[SETTINGS_WARNINGS_MAX]) {
-    size_t count = 0;
-    const struct declaration d = {.own = *s};
-    SETTINGS_FOREACH(row) {
-        if (!(row->update & fields) || !setting_note(row, s, &d))
-            continue;
-        if (row->update == SETTINGS_DEAD_LETTER_ON)
-            out[count++] = "--dead-letter-on has no effect without --dead-letter or --dead-letter-exchange";
-        else if (row->update == SETTINGS_DEAD_LETTER_KEY)
-            out[count++] = "--dead-letter-key has no effect without --dead-letter-exchange";
-        else if (row->update == SETTINGS_ISOLATE_RETRIES)
-            out[count++] = "--isolate-retries has no effect without a --max-deliveries of 3 or more";
-        else if (row->update == SETTINGS_DISPATCH)
-            out[count++] =
-                "without --route key, messages of one key go to several partitions and lose their order";
-    }
-    const char *drops = settings_drop_warning(s, fields);
-    if (drops)
-        out[count++] = drops;
-    if (fields & SETTINGS_MAX_DELIVERIES && settings_order_warning(s))
-        out[count++] = settings_order_warning(s);
-    return count;
 }

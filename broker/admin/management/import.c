@@ -5,6 +5,7 @@
 #include "admin/management/provisioning.h"
 #include "admin/router/router.h"
 #include "base/log.h"
+#include "client/definitions/cautions.h"
 
 enum {
     NOTES_LOGGED_MAX = 20,
@@ -29,6 +30,8 @@ bool inquiry_change(struct inquiry *q, const struct change *c) {
     struct price *price = price_new(q->by.client);
     if (price_add(price, c, PRICE_ANY, &q->by.error))
         reply_with_price(q, price);
+    if (!q->by.error.code && c->kind == CHANGE_MAILBOX_UPDATE)
+        json_object_set_new(q->object, "warnings", cautions_of_price(price, false));
     price_free(price);
     return !q->by.error.code;
 }

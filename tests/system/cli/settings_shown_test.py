@@ -58,7 +58,7 @@ class Shown(harness.Case):
                 ('dead-letter-key', 'k', '--dead-letter-exchange amq.topic', 'no effect'),
                 ('max-deliveries', '3', '--dead-letter x', 'dropped'),
                 ('ttl', '1h --dead-letter x', '--dead-letter-on expired', 'do not become dead letters'),
-                ('dispatch', 'key --partitions 2', '--route key', 'within each partition'))):
+                ('dispatch', 'key --partitions 2 --route round-robin', '--route key', 'within each partition'))):
             self.do(f'mailbox create @.{i} --{setting} {alone}', f'mailbox create @.{i}b --{setting} {alone} {partner}')
             self.assertIn(note, self.shown(setting, f'@.{i}'))
             self.assertEqual(self.shown(setting, f'@.{i}b'), alone.split()[0])

@@ -15,7 +15,7 @@ class Partitions(harness.Case):
         self.assertEqual([p['messages'] for p in partitions], [50] * 8)
 
     def test_dispatch_by_key_without_that_route_gets_a_warning(self):
-        self.assertIn('--route key', self.do('mailbox create @ --partitions 2 --dispatch key').stderr)
+        self.assertIn('route key', self.do('mailbox create @ --partitions 2 --dispatch key --route round-robin').stderr)
         self.assertEqual(self.do('mailbox create @.right --partitions 2 --dispatch key --route key').stderr, '')
 
 

@@ -76,7 +76,7 @@ class Settings(harness.Case):
         self.assertCountEqual([text.split("'")[1] for text in warnings], idle)
         price = self.done('PUT', 'queues/@/q/settings?dry-run=true',
                           settings={'dead-letter': 'typo', 'dead-letter-key': 'k'})
-        self.assertRegex(' '.join(price['warnings']), "^dead-letter-key has no effect.*typo' does not exist")
+        self.assertRegex(' '.join(price['warnings']), "^dead-letter-key: no effect.*typo' does not exist")
         self.assertEqual(self.shown('q', 'dead_letter'), [''])
 
     def cli(self, line, **options):

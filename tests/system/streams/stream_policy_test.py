@@ -131,7 +131,7 @@ class Rules(Case):
         for options, reason in (
             ('--retain 60d', 'own limit is lower'),
             ('--retain 1s', 'own setting goes first'),
-            ('--max-bytes 1MiB', 'needs --apply-to streams'),
+            ('--max-bytes 1MiB', 'needs apply-to streams'),
             ('--apply-to streams --retain 60d', 'own limit is lower'),
             ('--apply-to streams --retain 1MiB', 'own limit is lower'),
             ('--apply-to streams --max-bytes 1MiB', 'own limit is lower'),
