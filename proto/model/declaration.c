@@ -1,14 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
  * u8 parts, varint chosen, text, name and fields of each policy, then what `parts` names: own settings,
- * ignored settings, typed arguments with their choices.
+ * ignored settings, typed arguments with their choices, varint named. Libraries of earlier releases read
+ * this record too: they ignore unknown parts, so a new part goes last.
  */
 #include "model/declaration.h"
 
 #include <stdlib.h>
 #include <string.h>
 
-enum { PART_OWN = 1, PART_IGNORED = 2, PART_TYPED = 4 };
+enum { PART_OWN = 1, PART_IGNORED = 2, PART_TYPED = 4, PART_NAMED = 8 };
 enum { SAID_DROP = 1, SAID_STRATEGY = 2, SAID_AT_LEAST_ONCE = 4, SAID_LOCATOR_SHIFT = 3 };
 /* Among the parts; no bytes follow for them. */
 enum { FLAG_EXACT_OVERFLOW = 32, FLAG_KNOWS_UPDATES = 64, FLAG_LOWEST_COUNTS = 128 };
@@ -71,6 +72,25 @@ uint32_t declaration_updated(const struct declaration *d) {
     return d->knows_updates ? d->chosen : d->chosen | settings_changed_fields(&d->own);
 }
 
+uint64_t declaration_named(const struct declaration *d) {
+    if (d->has_names)
+        return d->named;
+    return request_of_values(&d->own).named | settings_rows_of(declaration_choices(d));
+}
+
+void declaration_set_named(struct declaration *d, uint64_t rows) {
+    d->named = rows;
+    d->has_names = true;
+}
+
+uint32_t declaration_choices(const struct declaration *d) {
+    return d->has_names ? settings_fields_of(d->named) : d->chosen & DECLARATION_CHOOSABLE;
+}
+
+uint64_t declaration_new_names(const struct declaration *d, const struct settings_request *r) {
+    return r->named & ~declaration_named(d) & ~settings_differences(&r->values, &d->own);
+}
+
 static void typed_encode(const struct declaration *d, struct encoder *e) {
     encode_bytes(e, d->arguments.data, d->arguments.size);
     encode_varint(e, d->said.fields);
@@ -108,6 +128,8 @@ void declaration_encode(const struct declaration *d, const struct mailbox_settin
     uint8_t parts = (settings_equal(&d->own, in_force) ? 0 : PART_OWN) | (d->has_ignored ? PART_IGNORED : 0);
     if (d->typed)
         parts |= PART_TYPED;
+    if (d->has_names)
+        parts |= PART_NAMED;
     if (d->knows_updates)
         parts |= FLAG_KNOWS_UPDATES;
     if (d->has_exact_overflow)
@@ -128,6 +150,8 @@ void declaration_encode(const struct declaration *d, const struct mailbox_settin
         part_encode(d->ignored, e);
     if (parts & PART_TYPED)
         typed_encode(d, e);
+    if (parts & PART_NAMED)
+        encode_varint(e, d->named);
 }
 
 bool declaration_decode(const void *data, size_t size, const struct mailbox_settings *in_force,
@@ -154,6 +178,8 @@ bool declaration_decode(const void *data, size_t size, const struct mailbox_sett
         typed_decode(&d, out);
     else
         out->said = choices_of_release_0_3(out->text);
+    if (parts & PART_NAMED)
+        declaration_set_named(out, decode_varint(&d));
     if (valid && !d.failed)
         return true;
     *out = (struct declaration){.own = *in_force};

@@ -11,7 +11,7 @@
 
 enum { DECLARATION_TEXT_BYTES_MAX = 1024, POLICY_NAME_BYTES_MAX = 255 };
 
-/* The settings whose default can be a choice, which policies and declarations then respect. */
+/* The settings whose default an update can make a choice even in a record without names. */
 enum {
     DECLARATION_CHOOSABLE =
         SETTINGS_OVERFLOW | SETTINGS_ACK_TIMEOUT | SETTINGS_REPLICAS | LATE_ARGUMENT_FIELDS
@@ -27,6 +27,10 @@ struct declaration {
     uint32_t chosen;
     /* `chosen` has all updates since the creation. Not stored for a mailbox that began with the defaults. */
     bool knows_updates;
+    /* The rows (setting_bit) that the creation or an update has named. Use declaration_named, because the
+     * record of a mailbox from an earlier level has no names. */
+    uint64_t named;
+    bool has_names;
     bool typed;                 /* the arguments are recorded */
     struct arguments arguments; /* declaration_decode does not check them */
     struct queue_choices said;  /* by the arguments */
@@ -57,6 +61,14 @@ bool declaration_is_completed_by(const struct declaration *d, struct arguments a
 
 /* The fields that an update has set. If the record is incomplete, that may be any that lacks its default. */
 uint32_t declaration_updated(const struct declaration *d);
+
+/* Returns the rows (setting_bit) that the mailbox names. Without a record of them, the values tell. */
+uint64_t declaration_named(const struct declaration *d);
+void declaration_set_named(struct declaration *d, uint64_t rows);
+/* Returns the settings (enum settings_field) whose value is the mailbox's choice even if it is the default. */
+uint32_t declaration_choices(const struct declaration *d);
+/* Returns the rows that the request names with the mailbox's own value, and the mailbox does not name yet. */
+uint64_t declaration_new_names(const struct declaration *d, const struct settings_request *r);
 
 /* Leaves out the owner, which clients must not learn. */
 void declaration_encode(const struct declaration *d, const struct mailbox_settings *in_force,

@@ -17,7 +17,8 @@ enum {
     STORED_STREAM_CAP_SETTING = 7,
     STORED_ISOLATION_SETTING = 8,
     STORED_FORWARDING_SETTING = 8,
-    STORED_ORDER_SETTING = 9
+    STORED_ORDER_SETTING = 9,
+    STORED_NAMED_SETTINGS = 10 /* the rows that a creation or an update names */
 };
 
 #endif

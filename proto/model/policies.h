@@ -101,7 +101,7 @@ bool settings_ask_to_forward_refused(const struct policy *const policies[POLICY_
 enum overflow settings_acting_overflow(const struct declaration *d, const struct mailbox_settings *in_force);
 /* Returns the settings (enum settings_field) that the policies of both layers decide. */
 uint32_t settings_from_policies(const struct declaration *d);
-/* The part of d->chosen that d->own cannot tell. */
+/* The part of declaration_choices that d->own cannot tell. */
 uint32_t settings_chosen_defaults(const struct declaration *d);
 
 #endif

@@ -5,6 +5,7 @@
 
 enum difference {
     SAME,
+    UNNAMED, /* neither side has chosen: the mailbox is older or newer than a change of the default */
     OTHER_KIND,
     MISSING_PROMISE,
     DECIDED_SWITCH, /* an update or a policy has set the switch since the program was written */
@@ -35,6 +36,7 @@ enum difference {
 static const enum redeclare_answer answers[DIFFERENCES][REDECLARERS] = {
     /*                   create  ensure  AMQP    apply */
     [SAME]            = {ACCEPT, ACCEPT, ACCEPT, ACCEPT},
+    [UNNAMED]         = {ACCEPT, ACCEPT, ACCEPT, ACCEPT},
     [OTHER_KIND]      = {REFUSE, REFUSE, REFUSE, REFUSE},
     [MISSING_PROMISE] = {REFUSE, REFUSE, REFUSE, REFUSE},
     [DECIDED_SWITCH]  = {ACCEPT, ACCEPT, ACCEPT, UPDATE},
@@ -66,6 +68,17 @@ static uint32_t decided_fields(const struct declaration *d) {
     return fields & SETTINGS_TARGETS ? fields | SETTINGS_TARGETS : fields;
 }
 
+/* A mailbox that names the table's default agrees with every program that names nothing. AMQP's arguments
+ * are compared even if they are omitted. */
+static bool is_unnamed(const struct setting *row, const struct redeclaration *r) {
+    bool is_argument = r->asked->values.limit_ready && row->update;
+    if (request_names(r->asked, row) || is_argument)
+        return false;
+    if (!(declaration_named(r->existing) & setting_bit(row)))
+        return true;
+    return !setting_is_text(row) && setting_get(&r->existing->own, row->place) == row->initial;
+}
+
 static bool is_left_out(const struct setting *row, const struct settings_request *asked,
                         const struct mailbox_settings *has) {
     if (!request_names(asked, row))
@@ -83,6 +96,8 @@ static enum difference classify(const struct redeclaration *r, const struct sett
         return OTHER_KIND;
     if (row->role == ROLE_PROMISE && setting_is_on(row, wanted))
         return MISSING_PROMISE;
+    if (is_unnamed(row, r))
+        return UNNAMED;
     bool changes = can_change(row, has, wanted);
     if (changes && is_decided_switch(row, r->existing, wanted))
         return DECIDED_SWITCH;

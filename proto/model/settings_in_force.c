@@ -41,7 +41,7 @@ uint32_t settings_from_policies(const struct declaration *d) {
 static bool policy_wins(const struct mailbox_settings *policy, uint32_t field, const char *mailbox,
                         const struct declaration *d, const struct mailbox_settings *s) {
     uint32_t decided = settings_from_policies(d);
-    bool open = !((d->chosen | decided) & field);
+    bool open = !((declaration_choices(d) | decided) & field);
     if ((field & FIELDS_LENGTH && s->limit_zero && is_default(s, FIELDS_LENGTH)) ||
         (field == SETTINGS_TTL && s->ttl_zero))
         return false; /* nothing is lower */
@@ -53,14 +53,13 @@ static bool policy_wins(const struct mailbox_settings *policy, uint32_t field, c
         return is_lower(policy, s, field) || (open && !(d->said.fields & field) && has_default_timeout(s));
     if (field & SETTINGS_TARGETS)
         return !is_default(policy, field) && is_default(s, SETTINGS_TARGETS) &&
-               strcmp(policy->dead_letter, mailbox) != 0;
+               !(declaration_choices(d) & field) && strcmp(policy->dead_letter, mailbox) != 0;
     /* With the default exchange, a key of its own would let the mailbox's user publish to any queue. */
     if (field == SETTINGS_DEAD_LETTER_KEY)
         return s->dead_letter_exchange[0] &&
                (!s->dead_letter_key[0] ||
                 (decided & SETTINGS_DEAD_LETTER_EXCHANGE && route_is_default(s->dead_letter_exchange)));
-    return field != SETTINGS_OVERFLOW && !(decided & field) && is_default(s, field) &&
-           (!(field & DECLARATION_CHOOSABLE) || open);
+    return field != SETTINGS_OVERFLOW && open && is_default(s, field);
 }
 
 /* False: the mailbox has not chosen, and *out is its default. A queue without a limit has the setting
@@ -68,7 +67,7 @@ static bool policy_wins(const struct mailbox_settings *policy, uint32_t field, c
 static bool own_overflow(const struct declaration *d, enum overflow *out) {
     bool said = d->said.fields & SETTINGS_OVERFLOW;
     *out = d->own.overflow;
-    if (d->chosen & SETTINGS_OVERFLOW)
+    if (declaration_choices(d) & SETTINGS_OVERFLOW)
         return true;
     if (!d->own.limit_ready)
         return *out != OVERFLOW_REJECT;
@@ -100,7 +99,8 @@ bool settings_ask_to_forward_refused(const struct policy *const policies[POLICY_
     for (int i = 0; i < POLICY_LAYERS; i++)
         if (d->policies[i].fields & SETTINGS_OVERFLOW)
             return policies[i] && queue_asks_to_forward_refused(policies[i]->definition, true);
-    return !(d->chosen & SETTINGS_OVERFLOW) && queue_asks_to_forward_refused(d->arguments, false);
+    return !(declaration_choices(d) & SETTINGS_OVERFLOW) &&
+           queue_asks_to_forward_refused(d->arguments, false);
 }
 
 enum overflow settings_acting_overflow(const struct declaration *d, const struct mailbox_settings *in_force) {
@@ -111,7 +111,7 @@ enum overflow settings_acting_overflow(const struct declaration *d, const struct
 }
 
 static bool has_chosen_dispatch(const struct declaration *d) {
-    if (d->chosen & SETTINGS_DISPATCH || d->own.dispatch != DISPATCH_ROUND_ROBIN)
+    if (declaration_choices(d) & SETTINGS_DISPATCH || d->own.dispatch != DISPATCH_ROUND_ROBIN)
         return true;
     return queue_asks_for_dispatch(d->arguments, DISPATCH_ROUND_ROBIN);
 }
@@ -137,7 +137,7 @@ static void settle_dispatch(const struct policy *const policies[POLICY_LAYERS], 
 static void settle_dead_letters(const struct policy *const policies[POLICY_LAYERS], struct declaration *d,
                                 struct mailbox_settings *s) {
     uint32_t decided = settings_from_policies(d);
-    bool causes_open = !(decided & SETTINGS_DEAD_LETTER_ON);
+    bool causes_open = !((decided | declaration_choices(d)) & SETTINGS_DEAD_LETTER_ON);
     const struct queue_choices *strategy = &d->said;
     for (int i = 0; i < POLICY_LAYERS; i++) {
         if (!policies[i] || !policies[i]->typed)
@@ -184,18 +184,10 @@ uint64_t policy_stream_cap(const struct policy *p) {
 }
 
 uint32_t settings_chosen_defaults(const struct declaration *d) {
-    uint32_t defaults = 0;
-    if (d->own.limit_ready || d->own.overflow == OVERFLOW_REJECT)
-        defaults |= SETTINGS_OVERFLOW;
-    if (has_default_timeout(&d->own))
-        defaults |= SETTINGS_ACK_TIMEOUT;
-    if (is_default(&d->own, SETTINGS_REPLICAS))
-        defaults |= SETTINGS_REPLICAS;
-    if (dispatch_is_switchable(d->own.dispatch)) /* after a switch, programs may declare either mode */
-        defaults |= SETTINGS_DISPATCH;
-    if (!d->own.isolate_retries)
-        defaults |= SETTINGS_ISOLATE_RETRIES;
-    return d->chosen & defaults;
+    uint32_t evident = settings_fields_of(request_of_values(&d->own).named);
+    if (dispatch_is_switchable(d->own.dispatch) && d->chosen & SETTINGS_DISPATCH)
+        evident &= ~(uint32_t)SETTINGS_DISPATCH; /* after a switch, programs may declare either mode */
+    return declaration_choices(d) & ~evident;
 }
 
 static void merge_policies(const struct policy *const policies[POLICY_LAYERS], const char *mailbox,

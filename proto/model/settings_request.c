@@ -48,7 +48,7 @@ void request_complete(struct settings_request *r) {
 }
 
 uint32_t request_fields(const struct settings_request *r) {
-    return settings_fields_of(r->named);
+    return settings_fields_of(r->named) | r->cleared;
 }
 
 const struct setting *request_fixed(const struct settings_request *r) {

@@ -13,7 +13,8 @@
 
 struct settings_request {
     struct mailbox_settings values;
-    uint64_t named; /* setting_bit of each row */
+    uint64_t named;   /* setting_bit of each row */
+    uint32_t cleared; /* enum settings_field: an update sets these too, but leaves the choice to policies */
 };
 
 static inline bool request_names(const struct settings_request *r, const struct setting *row) {

@@ -33,6 +33,15 @@ bool settings_read_message(const Mr__Settings *in, struct mailbox_settings *out)
     return valid;
 }
 
+bool settings_read_request(const Mr__Settings *in, uint64_t named, struct settings_request *out) {
+    struct mailbox_settings values;
+    settings_default(&values);
+    bool valid = !in || settings_read_message(in, &values);
+    *out = request_of_values(&values);
+    out->named |= named & SETTINGS_ALL_ROWS;
+    return valid && !settings_have_derived(&values);
+}
+
 void settings_fill_message(const struct mailbox_settings *in, Mr__Settings *out) {
     mr__settings__init(out);
     SETTINGS_FOREACH_STORED(row) {

@@ -3,11 +3,14 @@
 #ifndef MAILROOM_WIRE_SETTINGS_MESSAGE_H
 #define MAILROOM_WIRE_SETTINGS_MESSAGE_H
 
-#include "model/settings.h"
+#include "model/settings_request.h"
 #include "wire/frames.h"
 
 /* False: a value is out of range. */
 bool settings_read_message(const Mr__Settings *in, struct mailbox_settings *out);
+/* Reads the settings of a creation or of a lookup; NULL means the defaults. False: as above, or a setting is
+ * one that only the cluster derives. */
+bool settings_read_request(const Mr__Settings *in, uint64_t named, struct settings_request *out);
 /* Strings point into `in`. */
 void settings_fill_message(const struct mailbox_settings *in, Mr__Settings *out);
 
