@@ -48,50 +48,73 @@ const char *arguments_mismatch(const struct mailbox_settings *declared,
 }
 
 /* Returns an argument against loss that the queue's record lacks, or NULL. The settings show neither a
- * dead-letter strategy, nor the overflow of a queue that leaves its limit to a policy. */
-static const char *added_protection(struct arguments arguments, struct arguments recorded,
-                                    bool settings_show_overflow) {
-    struct queue_choices wanted = queue_choices(arguments), has = queue_choices(recorded);
-    if (wanted.at_least_once && !has.at_least_once)
-        return "x-dead-letter-strategy";
-    if (settings_show_overflow)
+ * dead-letter strategy, nor the overflow of a queue that leaves its limit to a policy, nor whether refused
+ * messages become dead letters. */
+static const char *other_choice(struct arguments arguments, const struct mailbox_settings *wanted,
+                                const struct declaration *existing) {
+    const struct queue_choices asked = queue_choices(arguments);
+    if (!existing->typed)
         return NULL;
-    return wanted.overflow == OVERFLOW_REJECT && has.overflow != OVERFLOW_REJECT ? "x-overflow" : NULL;
+    if (asked.at_least_once && !existing->said.at_least_once)
+        return "x-dead-letter-strategy";
+    if (asked.overflow != OVERFLOW_REJECT || existing->chosen & SETTINGS_OVERFLOW)
+        return NULL;
+    bool adds = !settings_limit_length(wanted) && existing->said.overflow != OVERFLOW_REJECT;
+    bool forwards = queue_asks_to_forward_refused(existing->arguments, false);
+    bool swaps = existing->has_exact_overflow && queue_asks_to_forward_refused(arguments, false) != forwards;
+    return adds || swaps ? "x-overflow" : NULL;
 }
 
-/* True: one has reject-publish and the other reject-publish-dlx, and no update has replaced that choice. */
-static bool rejects_differently(struct arguments arguments, struct arguments recorded,
-                                const struct declaration *existing) {
-    if (!existing->has_exact_overflow || existing->chosen & SETTINGS_OVERFLOW)
-        return false;
-    return queue_choices(arguments).overflow == OVERFLOW_REJECT &&
-           queue_asks_to_forward_refused(arguments, false) != queue_asks_to_forward_refused(recorded, false);
+/* Returns the settings that an operator may have changed. A queue without `knows_updates` may have got its
+ * record long after its creation: from its settings of that day, and an argument against loss. */
+static uint32_t updated_fields(const struct declaration *existing) {
+    bool guards = existing->said.overflow == OVERFLOW_REJECT || existing->said.at_least_once;
+    return !existing->knows_updates && guards ? UINT32_MAX : declaration_updated(existing);
+}
+
+/* Returns a difference that is not the operator's doing, or NULL. A restore forgets updates, and the
+ * dashboard's form sets fixed settings too, but both still differ from the record. As in RabbitMQ, the
+ * consumer timeout is not compared. */
+static const char *own_difference(struct arguments arguments, const struct mailbox_settings *wanted,
+                                  const struct mailbox_settings *recorded,
+                                  const struct declaration *existing) {
+    struct queue_difference changed[QUEUE_DIFFERENCES_MAX], found[QUEUE_DIFFERENCES_MAX];
+    size_t changes = queue_differences(recorded, &existing->own, changed);
+    uint32_t excused = updated_fields(existing) | SETTINGS_ACK_TIMEOUT;
+    for (size_t k = 0; k < changes; k++)
+        excused |= changed[k].fields;
+    bool names_overflow = queue_choices(arguments).fields & SETTINGS_OVERFLOW;
+    if (excused & (SETTINGS_MAX_MESSAGES | SETTINGS_MAX_BYTES) && !names_overflow)
+        excused |= SETTINGS_OVERFLOW; /* it only follows from the limit */
+    excused &= ~(uint32_t)SETTINGS_DEAD_LETTER_ON;
+    for (size_t i = 0, count = queue_differences(wanted, &existing->own, found); i < count; i++) {
+        bool of_operator = found[i].fields & excused;
+        for (size_t k = 0; k < changes; k++)
+            of_operator |= strcmp(found[i].name, changed[k].name) == 0;
+        if (!of_operator)
+            return found[i].name;
+    }
+    return NULL;
 }
 
 struct comparison arguments_compare(const char *prefix, struct arguments arguments,
-                                    const struct mailbox_settings *wanted, const mr_declared *declared,
-                                    uint32_t skipped) {
+                                    const struct mailbox_settings *wanted, const mr_declared *declared) {
     const struct declaration existing = internal_declaration(declared);
-    struct mailbox_settings asked = *wanted, has = existing.own;
+    struct comparison result = {.differs = arguments_mismatch(wanted, &existing.own)};
+    struct mailbox_settings recorded;
     struct encoder record = {0};
-    settings_merge(&asked, &has, skipped);
-    struct comparison result = {.differs = arguments_mismatch(&asked, &has)};
     result.other_settings = result.differs;
-    bool has_record = arguments_from_text(declared->arguments, &record);
-    if (has_record && queue_undo_updates(prefix, arguments_in(&record), &has)) {
-        settings_merge(&asked, &has, skipped);
-        const char *changed = arguments_mismatch(&asked, &has);
-        result.other_record = changed;
-        result.same_record = !changed;
-        if (result.other_settings)
-            result.differs = changed;
+    if (arguments_from_text(declared->arguments, &record) &&
+        queue_recorded_settings(prefix, arguments_in(&record), &existing.own, &recorded)) {
+        const char *choice = other_choice(arguments, wanted, &existing);
+        result.other_record = arguments_mismatch(wanted, &recorded);
+        result.same_record = !result.other_record;
+        if (result.same_record || !result.differs)
+            result.differs = choice;
+        const char *own = own_difference(arguments, wanted, &recorded, &existing);
+        if (existing.own.limit_ready || existing.own.stream)
+            result.refused = own ? own : choice;
     }
-    if (!result.differs && has_record && existing.typed) {
-        bool shown = settings_limit_length(&asked) || settings_chosen_defaults(&existing) & SETTINGS_OVERFLOW;
-        result.differs = added_protection(arguments, arguments_in(&record), shown);
-    }
-    if (!result.differs && has_record && rejects_differently(arguments, arguments_in(&record), &existing))
-        result.differs = "x-overflow";
     encoder_free(&record);
     return result;
 }

@@ -3,9 +3,19 @@
 #ifndef MAILROOM_FRONT_ARGUMENTS_H
 #define MAILROOM_FRONT_ARGUMENTS_H
 
+#include <string.h>
+
 #include "client/lib/admin/admin.h"
 #include "front/table.h"
 #include "model/queue_arguments.h"
+
+static inline struct argument flag_argument(bool flag) {
+    return (struct argument){.type = ARGUMENT_BOOLEAN, .boolean = flag};
+}
+
+static inline struct argument text_argument(const char *text) {
+    return (struct argument){.type = ARGUMENT_STRING, .string = text, .string_size = strlen(text)};
+}
 
 /* The result has no prefix, and points into `pool`. */
 struct queue_declaration arguments_read(const amqp_queue_declare_t *m, amqp_pool_t *pool);
@@ -22,15 +32,17 @@ struct comparison {
     /* A flag or argument that would be ignored. NULL: the declaration agrees with the queue's own settings,
      * or with the declaration that created the queue. */
     const char *differs;
+    /* A flag or argument that contradicts the declaration that created the queue. NULL also if no such
+     * declaration is recorded, or if only an operator's changes differ. */
+    const char *refused;
     bool other_settings; /* than the queue has now */
     bool other_record;   /* the queue is known to have been created with other settings */
     bool same_record;    /* the queue is known to have been created with these */
 };
 
-/* wanted: the settings for `arguments`. skipped: the SETTINGS_* that may differ. */
+/* wanted: the settings for `arguments`. */
 struct comparison arguments_compare(const char *prefix, struct arguments arguments,
-                                    const struct mailbox_settings *wanted, const mr_declared *declared,
-                                    uint32_t skipped);
+                                    const struct mailbox_settings *wanted, const mr_declared *declared);
 
 /* Fills an empty encoder with mr_declared.arguments; if these are not known, with those for the settings. */
 struct arguments arguments_shown(const mr_declared *declared, struct encoder *out);

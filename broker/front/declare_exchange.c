@@ -7,9 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/counters.h"
 #include "base/crc.h"
-#include "base/log.h"
 #include "client/lib/admin/admin.h"
 #include "front/access.h"
 #include "model/exchange_arguments.h"
@@ -99,7 +97,8 @@ bool exchange_read(struct declarer *d, const amqp_exchange_declare_t *m, amqp_po
     *c = (struct exchange_change){
         .auto_delete = m->auto_delete,
         .internal = m->internal,
-        .declared = {.recorded = true, .transient = !m->durable, .name = x->exchange.declared}};
+        .declared = {
+            .recorded = true, .transient = !m->durable, .name = x->exchange.declared, .by_program = true}};
     name_copy(c->exchange, x->exchange.stored);
     bool kept = read_table(&m->arguments, pool, &c->declared.arguments);
     if (!kept && !read_for_routing(d, x, m->arguments, pool, &c->declared.arguments))
@@ -111,42 +110,60 @@ bool exchange_read(struct declarer *d, const amqp_exchange_declare_t *m, amqp_po
     return check_argument(d, x, wrong);
 }
 
-/* NULL: they are the same, or differ only where that is accepted. An operator may have given the exchange an
- * alternate that the program does not know. */
-static const char *mismatch(const struct exchange_change *o, const struct exchange *has) {
-    if (has->type != o->type || has->delayed != o->delayed)
-        return "type";
-    if (has->internal != o->internal)
-        return "internal";
-    if (strcmp(o->alternate, exchange_own_alternate(has)) != 0)
-        return "alternate-exchange";
-    if (has->declared.recorded && has->declared.transient != o->declared.transient)
-        return "durable";
-    return has->auto_delete != o->auto_delete ? "auto_delete" : NULL;
+static struct argument alternate_argument(const char *stored, char declared[ROUTE_NAME_BYTES]) {
+    route_exchange_declared(stored, declared);
+    return stored[0] ? text_argument(declared) : (struct argument){0};
 }
 
-/* After the creation, which accepts another auto_delete or durable. */
-static bool compare(struct declarer *d, const struct exchange_request *x) {
+/* An operator's exchange need only route as the program asks. It may have an alternate that the program does
+ * not know. */
+static bool agrees(struct declarer *d, const struct exchange_request *x, const struct exchange *has) {
     const struct exchange_change *o = x->creation;
-    struct exchanges table = {0};
-    const mr_error cause = d->error;
-    if (internal_exchanges(d->client, o, MR_TIMEOUT_DEFAULT, &table, &d->error) != MR_OK)
-        return false;
-    const struct exchange *has = exchanges_find(&table, o->exchange);
-    const char *differs = has ? mismatch(o, has) : cause.code ? "type" : NULL;
-    exchanges_free(&table);
-    d->inequivalent = differs;
-    if (differs)
-        return declare_fail(
-            d, AMQP_PRECONDITION_FAILED, "inequivalent arg '%s' for exchange '%s' in vhost '%s': %s", differs,
-            x->exchange.declared, d->vhost, cause.code ? cause.text : "it exists with another value");
-    if (cause.code) {
-        counters_add(COUNTER_ignored_declarations, 1);
-        log_event(LOG_WARN, EVENT_EXCHANGE_MISMATCH, o->exchange,
-                  "user '%s' declared exchange '%s' without its alternate, which it keeps", d->user,
-                  o->exchange);
-    }
+    bool strict = has->declared.by_program;
+    char names[2][ROUTE_NAME_BYTES];
+    const struct {
+        const char *what;
+        bool differs;
+        struct argument received, current;
+    } rows[] = {
+        {"type", has->delayed != o->delayed || (!o->delayed && has->type != o->type),
+         text_argument(o->delayed ? EXCHANGE_DELAYED : exchange_types[o->type]),
+         text_argument(has->delayed ? EXCHANGE_DELAYED : exchange_types[has->type])},
+        {EXCHANGE_DELAYED_TYPE, has->type != o->type, text_argument(exchange_types[o->type]),
+         text_argument(exchange_types[has->type])},
+        {"durable", strict && has->declared.transient != o->declared.transient,
+         flag_argument(!o->declared.transient), flag_argument(!has->declared.transient)},
+        {"auto_delete", strict && has->auto_delete != o->auto_delete, flag_argument(o->auto_delete),
+         flag_argument(has->auto_delete)},
+        {"internal", has->internal != o->internal, flag_argument(o->internal), flag_argument(has->internal)},
+        {EXCHANGE_ALTERNATE,
+         (strict || o->alternate[0]) && strcmp(o->alternate, exchange_own_alternate(has)) != 0,
+         alternate_argument(o->alternate, names[0]),
+         alternate_argument(exchange_own_alternate(has), names[1])}};
+    for (size_t i = 0; i < sizeof rows / sizeof *rows; i++)
+        if (rows[i].differs)
+            return declare_inequivalent(d, "exchange", x->exchange.declared, rows[i].what, &rows[i].received,
+                                        &rows[i].current);
     return true;
+}
+
+/* After the creation, which accepts another auto_delete or durable. The table may lack a built-in exchange,
+ * or one that has just been deleted. */
+static bool compare(struct declarer *d, const struct exchange_request *x) {
+    struct exchanges table = {0};
+    struct exchange built_in = {0};
+    const mr_error cause = d->error;
+    if (internal_exchanges(d->client, x->creation, MR_TIMEOUT_DEFAULT, &table, &d->error) != MR_OK)
+        return false;
+    const struct exchange *has = exchanges_find(&table, x->exchange.stored);
+    if (!has && exchange_is_predeclared(x->exchange.stored, &built_in.type))
+        has = &built_in;
+    if (has)
+        agrees(d, x, has);
+    else
+        d->error = cause;
+    exchanges_free(&table);
+    return !d->error.code;
 }
 
 /* Only the creation needs more than the permission to configure it. */

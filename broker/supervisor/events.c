@@ -32,7 +32,6 @@ static enum object object_of(enum event_kind kind) {
     case EVENT_MESSAGES_DROPPED:
         return OBJECT_MAILBOX;
     case EVENT_EXCHANGE_ADMINISTRATION:
-    case EVENT_EXCHANGE_MISMATCH:
         return OBJECT_EXCHANGE;
     default:
         return OBJECT_UNTOLD;

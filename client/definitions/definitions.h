@@ -65,6 +65,8 @@ void definitions_result_free(struct definitions_result *result);
 /* A RabbitMQ file with this key comes from the management API. It leaves alone what that API does not show:
  * passwords, and the settings of users, policies and queues that RabbitMQ lacks. */
 #define DEFINITIONS_OF_API "mailroom_version"
+/* In such a file, this key marks a queue whose arguments only stand for the settings of an operator. */
+#define DEFINITIONS_UNDECLARED "mailroom_undeclared"
 
 extern const char *const user_limit_keys[]; /* by enum user_limit_kind */
 /* The tags for these rights, as a list. names: as mr_user_tag_names. */

@@ -54,6 +54,8 @@ static json_t *exchange_export(const mr_exchange *x) {
         json_object_set_new(out, "declared-name", json_string_nocheck(x->declared.name));
     if (x->declared.transient)
         json_object_set_new(out, "durable", json_false());
+    if (internal_exchange_by_program(x))
+        json_object_set_new(out, "by-program", json_true());
     if (x->declared.arguments_size && !x->declared.implied)
         json_object_set_new(out, "arguments", json_arguments(declared_arguments(&x->declared)));
     return out;
@@ -165,7 +167,8 @@ static void entry_read(struct document *d, json_t *entry, const struct exchange 
         document_invalid(d, entry, "declared-name", "at most 255 bytes");
     if (!c->declared.recorded)
         c->declared.arguments.size = 0;
-    c->declared.recorded |= c->declared.name || document_get(entry, "durable");
+    c->declared.by_program = document_flag(d, entry, "by-program", false);
+    c->declared.recorded |= c->declared.name || c->declared.by_program || document_get(entry, "durable");
 }
 
 static void warn_if_kept(struct apply *a, const struct exchange *has, const struct exchange_change *c) {
@@ -179,7 +182,7 @@ static void warn_if_kept(struct apply *a, const struct exchange *has, const stru
 static void exchange_apply(struct apply *a, const char *name, json_t *exchange) {
     static const char *const keys[] = {"type",      "alternate",     "auto-delete", "internal",
                                        "delayed",   "bindings",      "name",        "durable",
-                                       "arguments", "declared-name", NULL};
+                                       "arguments", "declared-name", "by-program",  NULL};
     struct document *d = a->document;
     const struct exchange *found = existing_exchange(a, name);
     document_place(d, "exchange", name);

@@ -51,7 +51,6 @@ enum { LOG_LINES = 10, LOG_PERIOD_S = 10 };
     X(NO_PROGRESS, "no-progress", LOG_LINES, LOG_PERIOD_S)                                                   \
     X(DENIED, "denied", 100, 60)                                                                             \
     X(DECLARE_MISMATCH, "declare-mismatch", 1, 600)                                                          \
-    X(EXCHANGE_MISMATCH, "declare-mismatch", 1, 600)                                                         \
     X(NAME_MISMATCH, "name-mismatch", 1, 600)                                                                \
     X(ANNOTATIONS_DROPPED, "annotations-dropped", 1, 600)                                                    \
     X(DEAD_LETTER_DROPPED, "dead-letter-dropped", 0, 0)                                                      \

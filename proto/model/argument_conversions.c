@@ -198,6 +198,12 @@ static bool same_dead_letters(const struct mailbox_settings *a, const struct mai
            (own_key || strcmp(a->dead_letter_key, b->dead_letter_key) == 0);
 }
 
+/* If only the key differs, the key's row reports that. */
+static bool same_exchange(const struct mailbox_settings *a, const struct mailbox_settings *b) {
+    return same_dead_letters(a, b) ||
+           (!b->dead_letter[0] && strcmp(a->dead_letter_exchange, b->dead_letter_exchange) == 0);
+}
+
 /* Earlier releases accepted any value. */
 static const char *read_strategy(struct reader *r) {
     r->choices.at_least_once = says(r, "at-least-once");
@@ -321,7 +327,7 @@ const struct conversion as_isolation = {read_isolation, write_number};
 const struct conversion as_retry_type = {read_retry_type};
 const struct conversion as_retry_min = {read_retry_min};
 const struct conversion as_retry_max = {read_retry_max};
-const struct conversion as_exchange = {read_exchange, write_exchange, same_dead_letters};
+const struct conversion as_exchange = {read_exchange, write_exchange, same_exchange};
 const struct conversion as_key = {read_key, write_key, same_dead_letters};
 const struct conversion as_strategy = {read_strategy};
 const struct conversion as_locator = {read_locator};

@@ -49,6 +49,7 @@ struct as_declared {
     bool transient;   /* an exchange that is not durable; it is stored all the same */
     const char *name; /* of an exchange, if its stored name is shortened; otherwise NULL */
     struct arguments arguments;
+    bool by_program; /* an AMQP declaration has created the exchange, so later ones must agree with it */
 };
 
 /* A binding in a table stays at its address until it is removed, and the table owns what it points to. */

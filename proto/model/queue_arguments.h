@@ -103,9 +103,13 @@ struct arguments queue_arguments_known(struct arguments all, struct encoder *out
 /* The same with the arguments that stand for these settings. */
 struct arguments queue_arguments_of(const struct mailbox_settings *s, struct encoder *out);
 
-/* Undoes all updates of a queue's own settings except those of late arguments, given the recorded arguments
- * that created the queue. Returns false, and changes nothing, if the arguments are not valid for it. */
-bool queue_undo_updates(const char *prefix, struct arguments recorded, struct mailbox_settings *own);
+/* Returns in *out the settings that a queue has got from its recorded arguments. The flags, the type, the
+ * promises and the switches are those of `own`. False: the arguments are not valid for that queue. */
+bool queue_recorded_settings(const char *prefix, struct arguments recorded,
+                             const struct mailbox_settings *own, struct mailbox_settings *out);
+/* Gives a declaration the queue's values of the switches in `fields`. A fixed dispatch is no switch. */
+void queue_keep_switches(struct mailbox_settings *declared, const struct mailbox_settings *own,
+                         uint32_t fields);
 
 /* A flag or argument in which a declaration differs from a mailbox. */
 struct queue_difference {

@@ -102,13 +102,13 @@ static void list_subscriptions(struct inquiry *q, const mr_mailbox_list *all, co
 static json_t *exported_queue(struct inquiry *q, const mr_mailbox_info *m) {
     const mr_settings *s = m->declared->own;
     json_t *arguments = exported_arguments(m->declared);
-    return json_pack("{s:o, s:o, s:s, s:b, s:b, s:b, s:o, s:o*}", "name",
-                     json_name(route_queue_declared(m->name, s->declared_name)), "vhost",
-                     inquiry_vhost(q, m->name), "type",
-                     queue_type_name(internal_is_stream(m->declared), s->quorum), "durable",
-                     s->durability == MR_SYNCED, "auto_delete", s->auto_delete, "exclusive",
-                     m->settings->owner[0] != 0, "arguments", arguments, "mailroom_settings",
-                     rabbitmq_queue_settings(m->name, m->declared, arguments));
+    return json_pack(
+        "{s:o, s:o, s:s, s:b, s:b, s:b, s:o, s:o*, s:o*}", "name",
+        json_name(route_queue_declared(m->name, s->declared_name)), "vhost", inquiry_vhost(q, m->name),
+        "type", queue_type_name(internal_is_stream(m->declared), s->quorum), "durable",
+        s->durability == MR_SYNCED, "auto_delete", s->auto_delete, "exclusive", m->settings->owner[0] != 0,
+        "arguments", arguments, "mailroom_settings", rabbitmq_queue_settings(m->name, m->declared, arguments),
+        DEFINITIONS_UNDECLARED, m->declared->arguments[0] ? NULL : json_true());
 }
 
 static bool list_queues(struct inquiry *q) {
@@ -180,7 +180,7 @@ static const struct section sections[] = {
      {"name", "pattern", "apply-to", "definition", "priority", "mailroom_settings"}},
     {"queues",
      list_queues,
-     {"name", "type", "durable", "auto_delete", "arguments", "mailroom_settings"},
+     {"name", "type", "durable", "auto_delete", "arguments", "mailroom_settings", DEFINITIONS_UNDECLARED},
      is_lasting_queue},
     {"exchanges",
      exchanges_list,

@@ -63,15 +63,25 @@ static mr_binding show_binding(struct info *info, const struct binding *b) {
                         show_declared(info, binding_declared(b), &implied)};
 }
 
+struct listed_exchange {
+    mr_exchange public; /* first */
+    bool by_program;
+};
+
+bool internal_exchange_by_program(const mr_exchange *listed) {
+    return ((const struct listed_exchange *)listed)->by_program;
+}
+
 static void show(struct info *info, const struct exchanges *table) {
-    mr_exchange **exchanges = info_list(info, table->count, sizeof **exchanges);
+    struct listed_exchange **exchanges = info_list(info, table->count, sizeof **exchanges);
     size_t i = 0;
     EXCHANGES_EACH(table, e) {
         mr_binding **bindings = info_list(info, e->count, sizeof **bindings), **next = bindings;
         BINDINGS_EACH(e, b) {
             **next++ = show_binding(info, b);
         }
-        *exchanges[i] =
+        exchanges[i]->by_program = e->declared.by_program;
+        exchanges[i]->public =
             (mr_exchange){.name = info_text(info, e->name),
                           .type = (int)e->type,
                           .auto_delete = e->auto_delete,

@@ -81,13 +81,13 @@ Test(arguments, a_recorded_x_ordered_keys_changes_nothing) {
     const char *const values[] = {"true", "anything"};
     for (size_t i = 0; i < sizeof values / sizeof *values; i++) {
         struct encoder record = {0}, known = {0};
-        struct mailbox_settings own;
+        struct mailbox_settings own, created;
         settings_default(&own);
         arguments_add_text(&record, "x-ordered-keys", values[i]);
         const struct arguments recorded = arguments_sort(&record);
         cr_expect_eq(queue_arguments_known(recorded, &known).size, 0, "all controllers keep the same table");
-        cr_expect(queue_undo_updates("", recorded, &own));
-        cr_expect(!own.ordered_keys && own.route == ROUTE_ROUND_ROBIN);
+        cr_expect(queue_recorded_settings("", recorded, &own, &created));
+        cr_expect(!created.ordered_keys && created.route == ROUTE_ROUND_ROBIN);
         encoder_free(&record);
         encoder_free(&known);
     }
