@@ -3,6 +3,7 @@
 #ifndef MAILROOM_MODEL_DEAD_LETTER_CAUSES_H
 #define MAILROOM_MODEL_DEAD_LETTER_CAUSES_H
 
+#include "model/declaration.h"
 #include "model/removal.h"
 
 /* The target of an AMQP queue gets these, whether an argument, a policy or a form names the target. */
@@ -14,6 +15,18 @@ static inline bool causes_imply(struct mailbox_settings *s) {
         return false;
     s->dead_letter_on = CAUSES_OF_QUEUES;
     return true;
+}
+
+/* The same for a request that gives a mailbox its first target, unless somebody has chosen the causes.
+ * `existing` is NULL for a creation; otherwise the request's values must begin with the mailbox's own. */
+static inline void request_imply_causes(struct settings_request *r, const struct declaration *existing) {
+    uint32_t chosen = settings_fields_of(r->named) | (existing ? declaration_choices(existing) : 0);
+    if (chosen & SETTINGS_DEAD_LETTER_ON || !dead_letters_wanted(&r->values))
+        return;
+    if (existing && dead_letters_wanted(&existing->own))
+        return;
+    if (causes_imply(&r->values))
+        r->cleared |= SETTINGS_DEAD_LETTER_ON;
 }
 
 /* Returns the causes for which the settings drop messages although there is a target. */
