@@ -47,6 +47,13 @@ void request_complete(struct settings_request *r) {
     }
 }
 
+void request_take_defaults(struct settings_request *r) {
+    SETTINGS_FOREACH(row) {
+        if (row->new_default && !request_names(r, row))
+            setting_put(&r->values, row->place, row->new_default);
+    }
+}
+
 uint32_t request_fields(const struct settings_request *r) {
     return settings_fields_of(r->named) | r->cleared;
 }

@@ -35,6 +35,10 @@ bool request_add(struct settings_request *r, const struct setting *option, const
  * milliseconds, and clears the derived settings. The library does this to each request that it sends. */
 void request_complete(struct settings_request *r);
 
+/* The table has the defaults that libraries send, and that earlier mailboxes have. This gives a creation the
+ * defaults of today, from GATE_NAMED_SETTINGS on. The leading controller calls it before it proposes. */
+void request_take_defaults(struct settings_request *r);
+
 /* Returns the settings (enum settings_field) that an update with this request changes. */
 uint32_t request_fields(const struct settings_request *r);
 /* Returns a named row that no update can change, or NULL. */
