@@ -12,10 +12,10 @@ struct ignored {
     size_t count;
 };
 
-static struct ignored find_ignored(const struct redeclaration *r) {
+static struct ignored find_ignored(uint64_t rows) {
     struct ignored found = {0};
     SETTINGS_FOREACH(row) {
-        if (redeclare_answer(r, row) != REDECLARE_REPORT)
+        if (!(rows & setting_bit(row)))
             continue;
         if (SETTING_IS(row, owner) || SETTING_IS(row, declared_name))
             continue; /* a program may have copied another mailbox's settings */
@@ -42,12 +42,12 @@ static bool write_list(const struct ignored *found, size_t shown, const struct m
     return used < size;
 }
 
-bool mismatch_describe(const struct redeclaration *r, char *text, size_t size) {
+bool mismatch_describe(const struct mailbox_settings *wanted, uint64_t rows, char *text, size_t size) {
     CHECK(size >= MISMATCH_TEXT_BYTES_MIN);
-    const struct ignored found = find_ignored(r);
+    const struct ignored found = find_ignored(rows);
     if (!found.count)
         return false;
-    bool fits = write_list(&found, found.count, &r->asked->values, text, size);
+    bool fits = write_list(&found, found.count, wanted, text, size);
     for (size_t shown = found.count; shown && !fits; shown--)
         fits = write_list(&found, shown, NULL, text, size);
     return true;

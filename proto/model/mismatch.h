@@ -3,12 +3,13 @@
 #ifndef MAILROOM_MODEL_MISMATCH_H
 #define MAILROOM_MODEL_MISMATCH_H
 
-#include "model/redeclare.h"
+#include "model/settings.h"
 
 enum { MISMATCH_TEXT_BYTES_MIN = 48 };
 
-/* Returns false if no setting is reported. Otherwise writes a list such as "ttl 5m, dead-letter failed". If
- * that exceeds `size`, the list has only the names, and may end with "and 3 more". */
-bool mismatch_describe(const struct redeclaration *r, char *text, size_t size);
+/* Returns false if `rows` (setting_bit) has nothing to report. Otherwise writes a list such as "ttl 5m,
+ * dead-letter failed". If that exceeds `size`, the list has only the names, and may end with
+ * "and 3 more". */
+bool mismatch_describe(const struct mailbox_settings *wanted, uint64_t rows, char *text, size_t size);
 
 #endif

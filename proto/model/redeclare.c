@@ -10,6 +10,7 @@ enum difference {
     MISSING_PROMISE,
     DECIDED_SWITCH, /* an update or a policy has set the switch since the program was written */
     DECIDED,        /* the same for another setting */
+    OPEN_TARGET,    /* the request has a dead-letter target, and nobody has chosen one */
     CHANGING,
     FIXED,
     LEFT_OUT, /* the request does not name the setting, or names only some of the mailbox's words */
@@ -27,7 +28,7 @@ enum difference {
  *   create   promises a mailbox with exactly these settings. Only a switch is excused: a running mailbox is
  *            meant to be switched, and its programs must still start.
  *   ensure   promises a mailbox that the program can use. An operator may tune it, and other programs may
- *            know more settings.
+ *            know more settings. It adds a target, because the program would otherwise lose its failed jobs.
  *   AMQP     is as lenient as ensure, but compares omitted arguments, as RabbitMQ does.
  *   apply    is the operator's own word, so it changes whatever can change. A file begins with the settings
  *            of the mailbox, so only a shorter list of words counts as left out.
@@ -41,6 +42,7 @@ static const enum redeclare_answer answers[DIFFERENCES][REDECLARERS] = {
     [MISSING_PROMISE] = {REFUSE, REFUSE, REFUSE, REFUSE},
     [DECIDED_SWITCH]  = {ACCEPT, ACCEPT, ACCEPT, UPDATE},
     [DECIDED]         = {REFUSE, ACCEPT, ACCEPT, UPDATE},
+    [OPEN_TARGET]     = {REFUSE, UPDATE, REPORT, UPDATE},
     [CHANGING]        = {REFUSE, REPORT, REPORT, UPDATE},
     [FIXED]           = {REFUSE, REPORT, REPORT, REFUSE},
     [LEFT_OUT]        = {REFUSE, ACCEPT, REPORT, UPDATE},
@@ -88,6 +90,16 @@ static bool is_left_out(const struct setting *row, const struct settings_request
     return !(setting_get(&asked->values, row->place) & ~setting_get(has, row->place));
 }
 
+/* The causes and the routing key come with the target. */
+static bool is_open_target(const struct setting *row, const struct redeclaration *r) {
+    const uint32_t fields = SETTINGS_TARGETS | SETTINGS_DEAD_LETTER_KEY | SETTINGS_DEAD_LETTER_ON;
+    const struct declaration *d = r->existing;
+    if (!(row->update & fields) || !dead_letters_wanted(&r->asked->values))
+        return false;
+    uint32_t taken = decided_fields(d) | settings_fields_of(declaration_named(d));
+    return !(taken & (SETTINGS_TARGETS | row->update));
+}
+
 static enum difference classify(const struct redeclaration *r, const struct setting *row) {
     const struct mailbox_settings *wanted = &r->asked->values, *has = &r->existing->own;
     if (!setting_differs(row, wanted, has))
@@ -105,6 +117,8 @@ static enum difference classify(const struct redeclaration *r, const struct sett
         return DECIDED;
     if (is_left_out(row, r->asked, has))
         return LEFT_OUT;
+    if (is_open_target(row, r))
+        return OPEN_TARGET;
     return changes ? CHANGING : FIXED;
 }
 

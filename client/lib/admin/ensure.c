@@ -1,13 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * Creates a mailbox only if it is missing, and never changes one that exists. The lookup comes first, so that
- * a user without the right to manage can start too. Of several creations at once, the cluster applies one.
+ * Creates a mailbox if it is missing. One that exists changes only as model/redeclare.h says. The lookup comes
+ * first, so that a user without the right to manage can start too. Of several creations at once, the cluster
+ * applies one.
  *
  * The lookup also carries the settings to the gateway, so the report of ignored ones costs no request.
  */
 #include "base/minmax.h"
 #include "client/lib/admin/admin_private.h"
 #include "model/mismatch.h"
+#include "model/redeclare.h"
 
 enum { ATTEMPTS = 16 }; /* a third one is needed only if others keep creating and deleting the mailbox */
 
@@ -32,12 +34,13 @@ static int check_fit(const char *mailbox, const struct redeclaration *r, mr_erro
     return MR_OK;
 }
 
-static void notice_ignored(mr_client *c, const char *mailbox, const struct redeclaration *r) {
+static void notice_ignored(mr_client *c, const char *mailbox, const struct mailbox_settings *wanted,
+                           uint64_t rows) {
     mr_error detail;
     error_set(&detail, MR_EEXISTS,
               "mailbox '%.128s' exists, so these settings are not in force: ", mailbox);
     char *end = detail.text + strlen(detail.text);
-    if (!mismatch_describe(r, end, sizeof detail.text - (size_t)(end - detail.text)))
+    if (!mismatch_describe(wanted, rows, end, sizeof detail.text - (size_t)(end - detail.text)))
         return;
     client_lock(c);
     if (notices_have_room(c))
@@ -46,13 +49,23 @@ static void notice_ignored(mr_client *c, const char *mailbox, const struct redec
 }
 
 static int compare(mr_client *c, const mr_resolved *found, const struct settings_request *wanted,
-                   mr_error *error) {
+                   usec_t deadline, mr_error *error) {
     const struct declaration existing = internal_declaration(found->declared);
     const struct redeclaration r = {BY_ENSURE, wanted, &existing};
     int code = check_fit(found->mailbox, &r, error);
-    if (code == MR_OK)
-        notice_ignored(c, found->mailbox, &r);
-    return code;
+    if (code != MR_OK)
+        return code;
+    uint64_t ignored = redeclare_rows(&r, REDECLARE_REPORT);
+    const struct settings_request update = {wanted->values, redeclare_rows(&r, REDECLARE_UPDATE)};
+    mr_error why;
+    if (update.named)
+        code = internal_mailbox_update(c, found->mailbox, &update, left_ms(deadline), &why);
+    if (code == MR_EDENIED || code == MR_EINVALID) /* the program can still use the mailbox */
+        ignored |= update.named;
+    else if (code != MR_OK)
+        return error_set(error, code, "%s", why.text);
+    notice_ignored(c, found->mailbox, &wanted->values, ignored);
+    return MR_OK;
 }
 
 /* Returns MR_ENOTFOUND if the mailbox is missing. If `wanted` is NULL, any kind will do. */
@@ -65,7 +78,7 @@ static int look_up(mr_client *c, const char *mailbox, const struct settings_requ
     if (!found->declared)
         code = error_set(error, MR_ENOTFOUND, "mailbox '%.200s' not found", mailbox);
     else if (wanted)
-        code = compare(c, found, wanted, error);
+        code = compare(c, found, wanted, deadline, error);
     mr_info_free(found);
     return code;
 }
