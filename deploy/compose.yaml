@@ -10,7 +10,6 @@ x-node: &node
   environment:
     MAILROOMD_NODE: $${HOSTNAME}
     MAILROOMD_CLUSTER_INITIAL: n1=n1:7410,n2=n2:7410,n3=n3:7410
-    MAILROOMD_AMQP_CLOSE_WHEN_CUT_OFF: 10s
     MAILROOMD_SHARDS: "2"
     MAILROOMD_INSECURE: "true"
   healthcheck:

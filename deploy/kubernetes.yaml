@@ -72,7 +72,6 @@ spec:
                 $(MAILROOMD_NODE).$(NODES):7480, mailroom, mailroom.$(NAMESPACE), mailroom.$(NAMESPACE).svc,
                 mailroom.$(NAMESPACE).svc.cluster.local
             - { name: MAILROOMD_LISTEN_AMQP, value: "0.0.0.0:5671" }
-            - { name: MAILROOMD_AMQP_CLOSE_WHEN_CUT_OFF, value: 10s }
             - { name: MAILROOMD_TLS_FOLDER, value: "/run/secrets/$(MAILROOMD_NODE)" }
             - { name: MAILROOMD_SHARDS, value: "2" } # fixed at the first start
           ports:

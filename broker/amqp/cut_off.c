@@ -5,7 +5,7 @@
  * This process has contact with the cluster while the node's controller has, or while one of its library
  * clients uses a gateway that has. That may be another node's gateway. After the configured time without
  * contact, all connections are closed, and new ones are refused until contact returns. Held messages outlive
- * their connections.
+ * their connections. Clients stay while the other nodes are known to be no majority.
  *
  * Only observed time counts: neither a pause of this process nor the time without a running controller.
  */
@@ -16,7 +16,7 @@
 #include "base/counters.h"
 #include "base/log.h"
 
-#define CALM_LOOK_USEC (1 * USEC_S)    /* between two looks while the controller has contact */
+#define CALM_LOOK_USEC (1 * USEC_S)    /* between two looks while clients may stay */
 #define LOOK_USEC      (250 * USEC_MS) /* otherwise */
 #define REASON         "this node is cut off from the majority of its cluster: connect to another node"
 
@@ -24,8 +24,11 @@ static const void *controller_counters(const struct server *s) {
     return child_counters_of(s->child, "controller", 0);
 }
 
-static bool controller_has_contact(const struct server *s) {
-    return counters_read(controller_counters(s), COUNTER_reaches_cluster);
+/* Clients gain nothing from a close if no other node can serve them either. */
+static bool clients_may_stay(const struct server *s) {
+    const void *controller = controller_counters(s);
+    return counters_read(controller, COUNTER_reaches_cluster) ||
+           (controller && !counters_read(controller, COUNTER_others_may_serve));
 }
 
 static void serve(struct server *s) {
@@ -78,7 +81,7 @@ void cut_off_look(struct server *s) {
         serve(s);
         return;
     }
-    bool calm = controller_has_contact(s);
+    bool calm = clients_may_stay(s);
     if (calm || clients_probe_gateways(s))
         serve(s);
     else
@@ -88,7 +91,7 @@ void cut_off_look(struct server *s) {
 }
 
 const char *cut_off_refusal(struct server *s) {
-    if (s->cut_off.refuses && controller_has_contact(s))
+    if (s->cut_off.refuses && clients_may_stay(s))
         serve(s);
     return s->cut_off.refuses ? REASON : NULL;
 }

@@ -491,6 +491,7 @@ static void config_defaults(struct config *out) {
                            .upgrade_grace = 3600 * USEC_S,
                            .upgrade_trial = -1,
                            .amqp_heartbeat = 60 * USEC_S,
+                           .close_when_cut_off = 10 * USEC_S,
                            .message_bytes_max = 8 * MIB,
                            .memory_bytes_max = GIB,
                            .segment_bytes = 64 * MIB,

@@ -29,7 +29,7 @@
  *   processes.share_core  true, false       true (supervisor/core_rule.h)
  *   amqp.publish_timeout      duration      0s: a held publish waits without a limit
  *   amqp.consumer_timeout     duration      0s: QUEUE_ACK_TIMEOUT_US stays
- *   amqp.close_when_cut_off   duration      0s: the clients of a node that is cut off wait
+ *   amqp.close_when_cut_off   duration      10s; 0s: the clients of a node that is cut off wait
  *   amqp.heartbeat            duration      60s
  *   open_start_page           true, false   false; true: "/" of the admin port needs no login
  *   amqp.rabbitmq_version  version, none    4.2.0: the version that is reported to clients

@@ -280,6 +280,7 @@ static void on_heartbeat_timer(struct loop_timer *timer) {
     if (now(p) >= p->trial_note_due)
         note_trial(p);
     counters_set(COUNTER_leads_cluster, p->controller.leads);
+    counters_set(COUNTER_others_may_serve, readiness_others_may_serve(&p->controller));
     counters_set(COUNTER_reaches_cluster, controller_confirmed(&p->controller));
     loop_timer_start(p->loop, timer, next_heartbeat(p));
 }

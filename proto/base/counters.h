@@ -133,7 +133,8 @@
     X(reaches_cluster, GAUGE, "controller",                                                                  \
       "1 while this node is in contact with the controller that leads")                                      \
     X(elections, COUNTER, "controller", "elections in which this controller was a candidate")                \
-    X(metadata_commits, COUNTER, "controller", "changes of the cluster's metadata")
+    X(metadata_commits, COUNTER, "controller", "changes of the cluster's metadata")                          \
+    X(others_may_serve, GAUGE, "controller", "0 while the other nodes are known to be no majority")
 
 /* name, roles, help. All of them measure time. */
 #define HISTOGRAMS(X)                                                                                        \

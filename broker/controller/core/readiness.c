@@ -253,6 +253,19 @@ static bool cluster_stopped(struct controller *c) {
            names_this_disk(c, metadata_node_named(c->metadata, c->config->node));
 }
 
+bool readiness_others_may_serve(struct controller *c) {
+    const struct replica_set *voters = replica_voters(c->replica);
+    uint32_t possible = 0;
+    if (!metadata_cluster_id(c->metadata) || !voters->count)
+        return c->peers && !cluster_stopped(c);
+    for (uint32_t i = 0; i < voters->count; i++) {
+        const struct metadata_node *n = metadata_node_of(c->metadata, voters->members[i], NULL);
+        bool is_down = n && refuses(c, controllers_named(c, n->info.name));
+        possible += voters->members[i] != c->self && !is_down;
+    }
+    return 2 * possible > voters->count;
+}
+
 /* ---- the whole ---- */
 
 void readiness_tick(struct controller *c) {

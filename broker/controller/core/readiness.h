@@ -25,6 +25,9 @@ struct readiness {
 /* ---- readiness.c ---- */
 
 void readiness_tick(struct controller *c);
+/* False: the other voters cannot be a majority, without those whose ports refuse connections. A silent voter
+ * may be running behind a broken network. */
+bool readiness_others_may_serve(struct controller *c);
 /* The voters, also while the founder is the only one: no log entry says that. */
 struct replica_set readiness_voters(const struct controller *c);
 void on_behind(struct controller_link *from, const void *message, struct body *body);

@@ -1,12 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
-"""amqp.close_when_cut_off closes no client that its node can still serve."""
+"""amqp.close_when_cut_off closes no client that its node can still serve, or that no other node could."""
 
 import signal
 import time
 
 import harness  # noqa: F401 (makes tests/support importable)
 import network
-from cut_offs import EVENT, Case
+from cut_offs import CLOSING, EVENT, Case
 
 LIMIT = 4  # seconds
 CONFIG = {'amqp': {'close_when_cut_off': f'{LIMIT}s'}}
@@ -28,9 +28,8 @@ class Spared(Case):
             self.assertNotIn(EVENT, node.log())
 
     def test_a_pause_of_the_process_does_not_count(self):
-        node, *others = self.start(3, CONFIG).nodes
-        for other in others:
-            other.kill()
+        node, *_ = self.start(3, CONFIG, network=self.net).nodes
+        self.net.cut(node)
         self.await_contact(node, False)
         time.sleep(1.2)  # the amqp process has begun to count
         node.signal(signal.SIGSTOP, 'amqp')
@@ -54,6 +53,39 @@ class Spared(Case):
         lost.pika().close()
         others[0].kill()
         self.expect_close(connection)
+
+    def test_a_total_outage_and_a_start_without_a_majority(self):
+        cluster = self.start(3, CLOSING, tls=True)
+        last = cluster.controller()
+        others = [node for node in cluster.nodes if node is not last]
+        connection = last.pika()
+        channel = connection.channel()
+        channel.queue_declare('jobs', durable=True)
+        for node in others:
+            node.kill()
+        self.await_contact(last, False)
+        channel.basic_publish('', 'jobs', 'held')
+        connection.sleep(4)  # twice the limit
+        others[0].start()
+        self.await_contact(last)
+        self.assertEqual(last.consume('jobs', 1)[0]['body'], 'held')
+        others[0].kill()
+        last.kill()
+        last.start()
+        self.await_contact(last, False)
+        time.sleep(4)
+        others[0].start()
+        self.await_contact(last)
+        self.assertNotIn(EVENT, last.log())
+
+    def test_one_of_two_nodes_is_no_majority(self):
+        cluster = self.start(2, CLOSING, network=self.net)
+        node = cluster.controller()
+        connection = node.pika()
+        self.net.cut(node)
+        connection.sleep(5)  # the loss of contact, and the limit
+        self.net.heal()
+        connection.channel().queue_declare('served')
 
 
 if __name__ == '__main__':

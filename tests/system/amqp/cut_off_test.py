@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
-"""With amqp.close_when_cut_off, AMQP clients leave a node that is cut off."""
+"""After amqp.close_when_cut_off, AMQP clients leave a node that is cut off."""
 
 import contextlib
-import re
+import signal
 
 import pika
 import proton
@@ -69,7 +69,7 @@ class Leaving(Case):
         self.assertRegex(lost.cli('--json events').stdout, f'"cut-off".*{EVENT}')
 
     def test_a_reload_reaches_old_processes_and_unread_connections_in_a_one_way_cut(self):
-        cluster = self.start(3, network=self.net)
+        cluster = self.start(3, {'amqp': {'close_when_cut_off': '0s'}}, network=self.net)
         lost = cluster['n3']
         old = lost.pika()
         old.channel().queue_declare('jobs', durable=True)
@@ -98,37 +98,17 @@ class Leaving(Case):
         until(lambda: lost.log().count('accepts AMQP connections again'), 'the end of the refusal')
         lost.pika().channel()
 
-    def test_a_total_outage_and_a_start_without_a_majority(self):
-        cluster = self.start(3, CLOSING, tls=True)
-        last = cluster.controller()
-        connection, others = last.pika(), [node for node in cluster.nodes if node is not last]
-        channel = connection.channel()
-        channel.queue_declare('jobs', durable=True)
+    def test_the_default_closes_the_clients_of_a_node_whose_peers_are_silent(self):
+        last, *others = self.start(3).nodes
+        connection = last.pika()
         for node in others:
-            node.kill()
-        self.await_contact(last, False)
-        channel.basic_publish('', 'jobs', 'held')
+            node.signal(signal.SIGSTOP)
         self.expect_close(connection)
-        others[0].start()
-        self.await_contact(last)
-        self.assertEqual(last.consume('jobs', 1)[0]['body'], 'held')
-        others[0].kill()
-        last.kill()
-        before = last.log().count(EVENT)
-        last.start()
-        until(lambda: last.log().count(EVENT) > before, 'the refusal')
-        self.expect_refusal(last)
-        others[0].start()
-        self.await_contact(last)
-        last.pika().channel()
-
-    def test_the_clusters_that_we_ship_or_show_have_the_key(self):
-        files = [*harness.ROOT.glob('docs/*.md'), *harness.ROOT.glob('deploy/*.yaml'),
-                 harness.ROOT / 'deploy/quickstart']
-        clusters = [file for file in files if re.search(r'(?m)^cluster:|CLUSTER_INITIAL(:|$)', file.read_text())]
-        self.assertTrue(clusters)
-        for file in clusters:
-            self.assertTrue(re.search(r'(?i)close_when_cut_off(, value)?: 10s', file.read_text()), file)
+        self.assertIn(f'{EVENT} 10.', last.log())
+        others[0].kill()  # the other one is no majority
+        until(lambda: 'accepts AMQP connections again' in last.log(), 'the end of the refusal')
+        last.pika()
+        others[1].kill()
 
 
 if __name__ == '__main__':

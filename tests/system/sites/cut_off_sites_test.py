@@ -6,7 +6,7 @@ import pika
 
 import harness
 import two_sites
-from cut_offs import CLOSING, EVENT
+from cut_offs import CLOSING
 from harness import until
 
 
@@ -21,7 +21,7 @@ class Sites(harness.Case):
         west.start()
         sites.await_state('following')
         east.kill()
-        until(lambda: EVENT in west.log(), 'the event')
+        until(lambda: not west.metric('mailroom_others_may_serve'), 'the refusal of the active site')
         self.assertRaisesRegex(pika.exceptions.AMQPConnectionError, 'stands by', west.pika)
         until(lambda: sites.west.cli('site promote west --accept-loss'), 'the promotion')
         until(lambda: west.http('/readyz/serving')[0] == 200, 'the service')
