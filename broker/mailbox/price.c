@@ -193,15 +193,15 @@ static uint64_t count_mortal(struct count *c, const struct queue *q) {
     return mortal;
 }
 
-/* An AMQP queue's limits count scheduled and unacked messages only once they are ready. Of bytes, only an
- * upper bound is at hand. */
+/* Drop-oldest counts scheduled messages, and an AMQP queue's unacked ones, only once they are ready. Of
+ * bytes, only an upper bound is at hand. */
 static uint64_t excess_once_ready(const struct dispatcher *d, const struct queue *q,
                                   const struct mailbox_settings *s) {
     const struct schedule *scheduled = &d->ledger->schedule;
-    if (!s->limit_ready || !settings_drop_oldest(s))
+    if (!settings_drop_oldest(s))
         return 0;
-    uint64_t coming = scheduled->messages + q->counts[MESSAGE_DELIVERED] + q->counts[MESSAGE_REQUEUEING] +
-                      q->counts[MESSAGE_DELAYED];
+    uint64_t held = q->counts[MESSAGE_DELIVERED] + q->counts[MESSAGE_REQUEUEING] + q->counts[MESSAGE_DELAYED];
+    uint64_t coming = scheduled->messages + (s->limit_ready ? held : 0);
     struct amount rest = limits_excess(
         d, s, (struct amount){limits_queue_amount(q).messages + coming, d->ledger->bytes + scheduled->bytes});
     return rest.bytes ? coming : MIN(coming, rest.messages);

@@ -15,6 +15,7 @@ struct purging {
     uint64_t count;     /* see mailbox_purged */
 };
 
+void purge_stored(struct dispatcher *d); /* begins to purge all but the scheduled messages */
 void purge_turn(struct dispatcher *d);
 bool purge_is_due(const struct dispatcher *d);
 bool purge_holds_back(const struct dispatcher *d, uint64_t subscription); /* its deliveries wait */

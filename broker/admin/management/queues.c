@@ -103,6 +103,7 @@ static struct totals totals_of_mailbox(struct management *m, const struct mailbo
     } else if (s) {
         t = totals_of_subscription(s, t.rate);
     }
+    t.counts.scheduled = stats->scheduled;
     t.counts.incomplete = stats->without_leader > 0;
     return t;
 }
@@ -121,6 +122,7 @@ static void add_queue(struct totals *t, const struct totals *queue) {
     t->counts.messages += queue->counts.messages;
     t->counts.unacked += queue->counts.unacked;
     t->counts.dying += queue->counts.dying;
+    t->counts.scheduled += queue->counts.scheduled;
     t->counts.published += queue->counts.published;
     t->counts.delivered += queue->counts.delivered;
     t->counts.acked += queue->counts.acked;
@@ -169,7 +171,9 @@ static struct figures figures_in_list(struct management *m, const struct mailbox
 static struct figures figures_of_subscription(struct management *m, const struct mailbox_status *stream,
                                               const struct subscription_status *s) {
     struct rate rate = rates_of_subscription(m->rates, stream->name, s->name);
-    return (struct figures){.totals = totals_of_subscription(s, rate),
+    struct totals totals = totals_of_subscription(s, rate);
+    totals.counts.scheduled = stream->scheduled;
+    return (struct figures){.totals = totals,
                             .node = stream->leader,
                             .bytes = stream->bytes,
                             .memory_bytes = stream->memory_bytes,
@@ -227,8 +231,9 @@ void set_count_and_rate(json_t *object, const char *name, uint64_t count, double
 }
 
 void totals_set_messages(json_t *object, const struct totals *t) {
-    set_count_and_rate(object, "messages", t->counts.messages + t->counts.unacked + t->counts.dying,
-                       t->rate.ready + t->rate.unacked + t->rate.dying);
+    uint64_t all = t->counts.messages + t->counts.unacked + t->counts.dying + t->counts.scheduled;
+    set_count_and_rate(object, "messages", all, t->rate.ready + t->rate.unacked + t->rate.dying);
+    set_count(object, "messages_delayed", t->counts.scheduled);
     set_count_and_rate(object, "messages_ready", t->counts.messages, t->rate.ready);
     set_count_and_rate(object, "messages_unacknowledged", t->counts.unacked, t->rate.unacked);
 }

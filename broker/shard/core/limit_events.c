@@ -20,10 +20,8 @@ void limit_events_refused(struct hosted_partition *h, const struct mailbox_effec
         shard_event(h->shard, LOG_WARN, EVENT_MAILBOX_FULL, h->name, "publishers of mailbox %s wait: %s",
                     h->name, e->refused.text);
     else if (e->refused.code == ERR_FULL && h->settings.overflow == OVERFLOW_DROP_OLDEST)
-        shard_event(
-            h->shard, LOG_WARN, EVENT_MAILBOX_FULL, h->name,
-            "mailbox %s is full: it drops its oldest messages, or refuses new ones if all are scheduled",
-            h->name);
+        shard_event(h->shard, LOG_WARN, EVENT_MAILBOX_FULL, h->name,
+                    "mailbox %s is full: it drops its oldest messages", h->name);
     else if (e->refused.code == ERR_FULL && h->settings.partitions > 1)
         shard_event(h->shard, LOG_WARN, EVENT_MAILBOX_FULL, h->name,
                     "a partition of mailbox %s is full: publishes that no other can take are refused",

@@ -97,7 +97,7 @@ static bool load_add(const struct mailbox_usage *t, struct load *l, const mr_pub
     if (retained)
         amount_add(&l->retained, m);
     else
-        amount_add(due || !t->mailbox.settings.limit_ready ? &l->waiting : &l->later, m);
+        amount_add(due ? &l->waiting : &l->later, m);
     return !retained;
 }
 

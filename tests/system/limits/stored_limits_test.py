@@ -176,6 +176,7 @@ class Limits(harness.Case):
                                       arguments={'x-max-length-bytes': 5000, 'x-dead-letter-exchange': 'late'}))
         self.assertEqual(self.publish_until_blocked(publisher, '', 'q', body=bytes(1000)), 5 + 10)
         self.assertIn('twice', self.cluster.cli('events').stdout)
+        self.assertIn('waiting-full', self.cluster.cli('--json explain vh.e.q', check=False).stdout)
         other.call(spec.Exchange.Declare(exchange='late', type='fanout'))
         self.await_confirm(publisher)
 
@@ -189,15 +190,15 @@ class Limits(harness.Case):
         self.await_confirm(publisher)
         self.await_stored('l', 3 * 5)
 
-    def test_scheduled_messages_take_twice_the_cap(self):
+    def test_only_the_host_bounds_the_scheduled_messages_of_a_queue(self):
         publisher = self.connect('f')
         publisher.call(spec.Exchange.Declare(exchange='later', type='x-delayed-message',
                                              arguments={'x-delayed-type': 'fanout'}))
         publisher.call(spec.Queue.Declare(queue='q', durable=True, arguments={'x-max-length-bytes': 55_000}))
         publisher.call(spec.Queue.Bind(queue='q', exchange='later'))
+        self.cluster.cli('vhost update f --max-messages 30')
         count = self.publish_until_blocked(publisher, 'later', '', body=bytes(10_000), headers={'x-delay': 3_600_000})
-        self.assertEqual(count, 10)
-        self.assertEqual(self.cluster.json('explain vh.f.q', check=False)['findings'][0]['code'], 'waiting-full')
+        self.assertAlmostEqual(count, 30, delta=2)
         self.cluster.cli('mailbox purge vh.f.q')
         self.await_confirm(publisher)
 

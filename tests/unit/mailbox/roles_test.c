@@ -289,6 +289,18 @@ STORY(lifetime, auto_delete_waits_for_a_lost_consumer, JOBS(.settings = {.auto_d
     EXPECT(w, "ended\n");
 }
 
+STORY(lifetime, it_lingers_for_what_was_scheduled_by_its_end, JOBS(.settings = {.expires = 5 * USEC_S})) {
+    PUBLISH(w, {.delay = 20 * USEC_S});
+    PUBLISH(w, {0});
+    world_wait(w, 6 * USEC_S);
+    cr_expect(eq(u64, world_stats(w).ready, 0));
+    PUBLISH(w, {.delay = 100 * USEC_S});
+    world_wait(w, 13 * USEC_S);
+    EXPECT(w, "receipt j/1\nreceipt j/2 at 0\nreceipt j/3\n");
+    world_wait(w, USEC_S);
+    EXPECT(w, "ended\n");
+}
+
 STORY(lifetime, an_unused_mailbox_expires, JOBS(.settings = {.expires = 5 * USEC_S})) {
     ATTACH('A', 0);
     world_wait(w, 100 * USEC_S);

@@ -62,16 +62,26 @@ STORY(schedule, it_works_without_a_log, JOBS(.settings = {.durability = DURABILI
     cr_expect(eq(sz, w->reads, 0));
 }
 
-STORY(schedule, scheduled_messages_take_room_until_a_purge,
-      JOBS(.settings = {.max_messages = 2, .overflow = OVERFLOW_DROP_OLDEST})) {
+STORY(schedule, scheduled_messages_take_room_until_a_purge, JOBS(.settings = {.max_messages = 2})) {
     PUBLISH(w, {.delay = USEC_S}, {.delay = USEC_S});
     PUBLISH(w, {0});
     mailbox_purge(w->leader, &w->fx);
     world_wait(w, 2 * USEC_S);
     PUBLISH(w, {0}, {0});
     PUBLISH(w, {.delay = USEC_S});
-    EXPECT(w, "receipt j/1\nrefused j/2 FULL\nreceipt j/3 at 0\nreceipt j/4\n");
-    cr_expect(eq(u64, world_stats(w).dropped, 1));
+    EXPECT(w, "receipt j/1\nrefused j/2 FULL\nreceipt j/3 at 0\nrefused j/4 FULL\n");
+}
+
+STORY(schedule, with_drop_oldest_they_take_room_once_they_are_due,
+      JOBS(.settings = {.max_messages = 2, .overflow = OVERFLOW_DROP_OLDEST})) {
+    PUBLISH(w, {.delay = USEC_S}, {.delay = USEC_S});
+    PUBLISH(w, {0}, {0});
+    PUBLISH(w, {.delay = USEC_S});
+    EXPECT(w, "receipt j/1\nreceipt j/2 at 0\nreceipt j/3\n");
+    cr_expect(eq(u64, world_stats(w).dropped, 0));
+    world_wait(w, 2 * USEC_S);
+    cr_expect(eq(u64, world_stats(w).dropped, 3));
+    cr_expect(eq(u64, world_stats(w).ready, 2));
 }
 
 STORY(schedule, a_purge_includes_batches_in_flight_but_not_later_ones, JOBS(.manual_commit = true)) {
