@@ -135,8 +135,8 @@ static void print_policy(const struct policy *p) {
             row += print_setting(row, &p->settings, "");
     }
     if (settings_limit_length(&p->settings) && !(p->fields & SETTINGS_OVERFLOW) && policy_is_for_queues(p))
-        printf("  %-15s %s\n", "overflow",
-               "not set (by default, AMQP queues drop their oldest; others reject)");
+        printf("  %-15s not set (by default, %s)\n", "overflow",
+               p->rejects ? "the limits reject" : "AMQP queues drop their oldest; others reject");
     if (p->definition.size) {
         char *text = arguments_json_text(p->definition);
         print_line(stdout, "  %-15s %s", "definition", text);

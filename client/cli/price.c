@@ -33,12 +33,6 @@ static bool loses_messages(const json_t *mailbox) {
     return json_is_true(json_object_get(mailbox, "loses_messages"));
 }
 
-#define TEXT_DROPS "drop the oldest messages instead of rejecting new ones"
-
-static bool begins_to_drop(const json_t *mailbox) {
-    return json_is_true(json_object_get(mailbox, "begins_to_drop"));
-}
-
 static const char *note_of(const json_t *mailbox, char out[DECLARED_NOTE_BYTES]) {
     return declared_note("queue", text_of(mailbox, "mailbox"), text_of(mailbox, "queue"), out);
 }
@@ -58,8 +52,8 @@ static void print_mailbox(const json_t *mailbox) {
         print_line(stdout, "  %s '%s' to '%s'", text_of(one, "setting"), text_of(one, "from"),
                    text_of(one, "to"));
     }
-    if (begins_to_drop(mailbox))
-        puts("  when full, it would " TEXT_DROPS);
+    if (json_is_true(json_object_get(mailbox, "begins_to_drop")))
+        puts("  when full, it would drop the oldest messages instead of rejecting new ones");
 }
 
 /* Returns the number of mailboxes that it has printed. */
@@ -103,25 +97,6 @@ void price_report(const struct cli *cli, const struct price *p) {
         if (price_text(one, true, text)[0])
             cli_warn(cli, "mailbox %s%s: this %s", text_of(one, "mailbox"), note_of(one, note), text);
     }
-    json_decref(price);
-}
-
-void price_report_overflow(const struct cli *cli, const struct price *p) {
-    char note[DECLARED_NOTE_BYTES], subject[64] = "mailbox";
-    json_t *price = price_json(p), *first = NULL, *one;
-    size_t count = 0, i;
-    json_array_foreach(json_object_get(price, "mailboxes"), i, one) {
-        if (!begins_to_drop(one))
-            continue;
-        if (!first)
-            first = one;
-        count++;
-    }
-    if (count > 1)
-        snprintf(subject, sizeof subject, "%zu mailboxes such as", count);
-    if (first)
-        cli_warn(cli, "when full, %s %s%s will now " TEXT_DROPS "; to keep them, set overflow to reject",
-                 subject, text_of(first, "mailbox"), note_of(first, note));
     json_decref(price);
 }
 
@@ -182,8 +157,6 @@ int change_run(struct cli *cli, const struct change *c, struct consent consent, 
     if (!change_begin(cli, c, consent, &p, &code))
         return code;
     change_make(cli->client, c, &error);
-    if (!error.code || error.code == MR_EUNKNOWN)
-        price_report_overflow(cli, p);
     code = change_end(cli, p, &error);
     return code == EXIT_DONE ? cli_done(cli, done, name) : code;
 }

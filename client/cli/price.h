@@ -26,8 +26,6 @@ bool cli_ask(const char *question); /* true: yes */
 void price_print(const struct price *p); /* as for a dry run */
 bool price_agreed(const struct cli *cli, struct price *p, bool yes);
 void price_report(const struct cli *cli, const struct price *p); /* the losses, to stderr */
-/* After the changes, warns of the mailboxes whose overflow has turned from reject into drop-oldest. */
-void price_report_overflow(const struct cli *cli, const struct price *p);
 
 /* The steps of a command that makes one change. False from the first: the command ends with *code. */
 bool change_begin(struct cli *cli, const struct change *c, struct consent consent, struct price **p,

@@ -18,6 +18,7 @@ enum {
     STORED_ISOLATION_SETTING = 8,
     STORED_FORWARDING_SETTING = 8,
     STORED_ORDER_SETTING = 9,
+    STORED_REJECTING_POLICIES = 10,
     STORED_NAMED_SETTINGS = 10 /* the rows that a creation or an update names */
 };
 

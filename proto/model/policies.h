@@ -10,7 +10,7 @@
 #include "model/queue_names.h"
 #include "model/removal.h"
 
-enum { POLICY_PATTERN_BYTES_MAX = 2048 };
+enum { POLICY_PATTERN_BYTES_MAX = 2048, POLICY_LIMITS = SETTINGS_MAX_MESSAGES | SETTINGS_MAX_BYTES };
 #define POLICY_FIELDS settings_fields_at(UINT32_MAX)
 
 #define POLICY_KEY_ALTERNATE "alternate-exchange"
@@ -48,6 +48,9 @@ struct policy {
     uint32_t fields; /* enum settings_field: the settings that it has */
     struct mailbox_settings settings;
 
+    bool rejects;    /* its limits reject in AMQP queues too: see policy_decide_rejects */
+    bool pins_drops; /* only in a request: the policy is to be stored without `rejects` */
+
     bool typed; /* it was set at STORED_TYPED_POLICIES, which keeps the next two */
     enum policy_target target;
     struct arguments definition;        /* with RabbitMQ's keys, also unknown ones */
@@ -75,6 +78,12 @@ struct wrong_argument policy_define(struct policy *p, enum policy_target target,
 /* policy_define leaves out the keys of late arguments. This adds those that a cluster of this level allows.
  */
 void policy_use_late_keys(struct policy *p, unsigned level);
+/* Whether the policy limits queues with mailroom's own settings alone, and names no overflow. */
+bool policy_has_own_limits(const struct policy *p);
+/* Sets `rejects` in a defined policy that replaces `old` (NULL: none) in a cluster of this level. Own limits
+ * reject, but stored limits keep their meaning until they change. keys_unseen: the request could not show
+ * which of the stored limits are RabbitMQ's keys. */
+void policy_decide_rejects(struct policy *p, const struct policy *old, bool keys_unseen, unsigned level);
 /* ERR_INVALID. It does not check the pattern. */
 enum err policy_check(const struct policy *p, struct err_detail *detail);
 void policy_encode(const struct policy *p, struct encoder *e);

@@ -27,7 +27,7 @@ static struct note overflow_note(const struct mailbox_settings *s, const struct 
         return (struct note){"no effect: retention limits a stream"};
     if (settings_acting_overflow(d, s) != s->overflow)
         return (struct note){
-            "no limit yet; a policy's limit drops the oldest messages, an own limit rejects new ones"};
+            "no limit yet; a policy's max-length drops the oldest messages, mailroom's limits reject"};
     if (settings_forward_refused(s))
         return (struct note){"refused messages become dead letters"};
     if (s->overflow == OVERFLOW_REJECT)

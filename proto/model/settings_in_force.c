@@ -7,7 +7,7 @@
 #include "model/removal.h"
 
 enum {
-    FIELDS_LENGTH = SETTINGS_MAX_MESSAGES | SETTINGS_MAX_BYTES,
+    FIELDS_LENGTH = POLICY_LIMITS,
     FIELDS_LIMIT = FIELDS_LENGTH | SETTINGS_TTL | SETTINGS_MAX_DELIVERIES | SETTINGS_EXPIRES
 };
 
@@ -76,6 +76,16 @@ static bool own_overflow(const struct declaration *d, enum overflow *out) {
     return said || *out == OVERFLOW_REJECT;
 }
 
+/* Whether all limits in force are mailroom's own, and come from policies. */
+static bool limits_reject(const struct policy *const policies[POLICY_LAYERS], const struct declaration *d,
+                          const struct mailbox_settings *s) {
+    uint32_t rejecting = 0;
+    for (int i = 0; i < POLICY_LAYERS; i++)
+        if (policies[i] && policies[i]->rejects)
+            rejecting |= d->policies[i].fields;
+    return rejecting & POLICY_LIMITS && is_default(s, POLICY_LIMITS & ~rejecting);
+}
+
 static void settle_overflow(const struct policy *const policies[POLICY_LAYERS], struct declaration *d,
                             struct mailbox_settings *s) {
     enum overflow own;
@@ -88,7 +98,7 @@ static void settle_overflow(const struct policy *const policies[POLICY_LAYERS], 
         }
     }
     if (settings_limit_length(s))
-        s->overflow = own;
+        s->overflow = !chosen && limits_reject(policies, d, s) ? OVERFLOW_REJECT : own;
 }
 
 /* No setting tells reject-publish-dlx from reject-publish, so the source of the overflow is asked. */

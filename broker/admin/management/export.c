@@ -177,7 +177,7 @@ static const struct section sections[] = {
     {"global_parameters", .of_cluster = true},
     {"policies",
      policies_list,
-     {"name", "pattern", "apply-to", "definition", "priority", "mailroom_settings"}},
+     {"name", "pattern", "apply-to", "definition", "priority", "mailroom_settings", "mailroom_own_limits"}},
     {"queues",
      list_queues,
      {"name", "type", "durable", "auto_delete", "arguments", "mailroom_settings", DEFINITIONS_UNDECLARED},

@@ -165,6 +165,7 @@ static json_t *commit(struct backup *b, int64_t began_us) {
                               json_sprintf("%" PRIx64, b->folder.cluster), "definitions_crc", (json_int_t)crc,
                               "mailboxes", files);
     json_object_set_new(index, "pins", json_true()); /* see before_pins in struct document */
+    json_object_set_new(index, "limit_pins", json_true());
     if (b->folder.generation)
         json_object_set_new(index, "generation", json_integer(b->folder.generation));
     if (b->folder.cluster && backup_goes_on(b) && cluster_id(b->cli->client) != b->folder.cluster)

@@ -157,7 +157,7 @@ class OneNode(harness.Case):
         saved = publish(self.cluster, 'q', 5) + publish(self.cluster, 'q', 5, '--header', 'a=b', '--ttl', '1h')
         saved += publish(self.cluster, 'q', 5)
         self.back_up_and_delete('q')
-        self.cluster.cli('policy set cap q --max-messages 3')
+        self.cluster.cli('policy set cap q --max-messages 3 --overflow drop-oldest')
         self.refused('left out')
         self.restore('--accept-loss')
         harness.until(lambda: len(waiting(self.cluster, 'q')) == 3)

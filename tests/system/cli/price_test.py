@@ -47,7 +47,7 @@ class Commands(Case):
     def test_a_wide_pattern_is_shown_and_then_reported(self):
         self.queue('catalog', 100)
         self.queue('log', 2)
-        line = 'policy set short log --max-messages 5'
+        line = 'policy set short log --max-messages 5 --overflow drop-oldest'
         shown = self.cluster.cli(line, '--dry-run').stdout
         self.assertRegex(shown, r"catalog: would remove 95 stored messages\n(  .*\n)*  max-messages '0' to '5'")
         self.assertIn('mailbox log: would lose no message', shown)
@@ -64,7 +64,8 @@ class Commands(Case):
         file = self.cluster.folder / 'asked.yaml'
         file.write_text('mailboxes: {asked: {max-messages: 1}, never: {}}')
         update = 'mailbox update asked --max-messages'
-        for line in f'{update} 1', 'policy set p ^asked --max-messages 1', f'definitions apply {file}':
+        policy = 'policy set p ^asked --max-messages 1 --overflow drop-oldest'
+        for line in f'{update} 1', policy, f'definitions apply {file}':
             self.assertEqual(self.on_terminal(line, b''), (1, True))
         self.assertEqual(self.stored('asked'), 10)
         self.assertNotIn('never', self.cluster.cli('mailbox list').stdout)
@@ -153,13 +154,15 @@ class Commands(Case):
         self.cluster.cli('publish coming x --count 10 --delay 1h')
         self.enterContext(self.cluster.nodes[0].pika()).channel().basic_get('coming')
         for limit, at_risk in (1, 11), (5, 9), (14, 0):
-            self.assertEqual(self.at_risk(f'policy set coming ^coming --max-messages {limit}'), at_risk)
+            line = f'policy set coming ^coming --max-messages {limit} --overflow drop-oldest'
+            self.assertEqual(self.at_risk(line), at_risk)
 
     def test_a_price_that_has_risen_is_shown_again(self):
         self.queue('rising', 10)
         master, terminal = pty.openpty()
         self.addCleanup(os.close, master)
-        command = self.cluster.background('policy set rising ^rising --max-messages 5', stdin=terminal, stdout=terminal)
+        line = 'policy set rising ^rising --max-messages 5 --overflow drop-oldest'
+        command = self.cluster.background(line, stdin=terminal, stdout=terminal)
         os.close(terminal)
         for removed, answer in (b'5', b'y\n'), (b'105', b'n\n'):
             shown = b''

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 # tests/run: default
-"""A setting is shown as it acts, and a change says when a mailbox begins to drop messages."""
+"""A setting is shown as it acts, and a dry run says when a mailbox would begin to drop messages."""
 
 import json
 import re
@@ -23,6 +23,9 @@ class Shown(harness.Case):
     def shown(self, setting, name='@'):
         return re.search(rf'^  {setting} +(.*)', self.cli(f'mailbox show {name}').stdout, re.M)[1]
 
+    def policy_file(self, length):
+        return json.dumps({'policies': {self.name: {'pattern': f'^{self.name}', 'definition': {'max-length': length}}}})
+
     def test_the_shown_overflow_is_what_the_limit_of_a_policy_does(self):
         self.declare(f'{self.name}.plain')
         self.declare(f'{self.name}.rejects', overflow='reject-publish')
@@ -32,24 +35,20 @@ class Shown(harness.Case):
         shown = {end: self.shown('overflow', f'@.{end}') for end in ('plain', 'rejects', 'drops', 'told', 'native')}
         plain = self.cluster.json(f'mailbox show {self.name}.plain')
         self.assertEqual((plain['overflow'], list(plain['setting_notes'])), ('reject', ['overflow']))
-        self.assertRegex(self.cli('policy set @ ^@ --max-messages 1').stderr, f'2 mailboxes.*{WARNING}')
+        self.cli('definitions apply -', input=self.policy_file(1))
         self.assertIn('AMQP queues drop their oldest', self.cli('policy list').stdout)
         for end, text in shown.items():
             self.cli(f'publish @.{end} first')
             refused = self.cli(f'publish @.{end} second', check=False).returncode
             self.assertEqual(text.split()[0], 'reject' if refused else 'drop-oldest', end)
 
-    def test_each_way_to_drop_oldest_is_announced(self):
+    def test_a_dry_run_announces_drops(self):
         self.declare()
-        self.assertIn(WARNING, self.cli('policy set @ ^@ --max-bytes 1MiB --dry-run').stdout)
-        price = json.loads(self.cli('--json policy set @ ^@ --max-bytes 1MiB --dry-run').stdout)['price']
-        self.assertTrue(price['mailboxes'][0]['begins_to_drop'])
-        file = json.dumps({'policies': {self.name: {'pattern': self.name, 'max-messages': 5}}})
-        self.assertIn(WARNING, self.cli('definitions apply - --dry-run', input=file).stdout)
-        self.assertIn(WARNING, self.cli('definitions apply -', input=file).stderr)
-        self.assertEqual(self.cli('policy set @ ^@ --max-messages 6').stderr, '')
-        self.assertEqual(self.cli('policy set @.safe ^@ --priority 1 --max-messages 5 --overflow reject').stderr, '')
-        self.assertIn(WARNING, self.cli('policy delete @.safe').stderr)
+        self.assertNotIn(WARNING, self.cli('policy set @ ^@ --max-bytes 1MiB --dry-run').stdout)
+        line = 'policy set @ ^@ --max-bytes 1MiB --overflow drop-oldest --dry-run'
+        self.assertIn(WARNING, self.cli(line).stdout)
+        self.assertTrue(json.loads(self.cli(f'--json {line}').stdout)['price']['mailboxes'][0]['begins_to_drop'])
+        self.assertIn(WARNING, self.cli('definitions apply - --dry-run', input=self.policy_file(5)).stdout)
 
     def test_a_setting_that_depends_on_another_has_a_note(self):
         for i, (setting, alone, partner, note) in enumerate((

@@ -163,7 +163,8 @@ class Declared(harness.Case):
         self.assertEqual(self.cluster.json('definitions apply -', input=exported)['changes'], [])
 
     def test_choices(self):
-        self.cli('policy set cap . --max-messages 3')
+        policy = {'name': 'cap', 'vhost': 'choices', 'pattern': '.', 'definition': {'max-length': 3}}
+        self.cluster.cli('definitions apply -', input=json.dumps({'policies': [policy]}))
         odd = {'long': 'x' * 9000, 'nul': 'a\0b', 'list': [1, None, {'a': True}], 'x-overflow': 'reject-publish'}
         self.declare('long', raw=b'\xff', **odd)
         self.declare('huge', note='x' * 70000, x_overflow='reject-publish')

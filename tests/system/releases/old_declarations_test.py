@@ -47,7 +47,7 @@ class Queues(upgrading.Case):
             for _ in range(300):
                 channel.basic_publish('', 'filled', 'x' * 100)
         stop_all_and_run(cluster)
-        cluster.cli('policy set cap filled --max-bytes 10000')
+        cluster.cli('policy set cap filled --max-bytes 10000 --overflow drop-oldest')
 
         def ready():
             return cluster.json('mailbox show filled')['partitions'][0]['subscriptions'][0]['ready']

@@ -126,7 +126,7 @@ class LaterLimits(Backlog):
         merged.publish(self.cluster, 'q')
         self.merge()
         kept = merged.bodies(BATCH + 77)
-        self.do(f'policy set cap ^q$ --max-bytes {sum(map(len, kept))}')
+        self.do(f'policy set cap ^q$ --max-bytes {sum(map(len, kept))} --overflow drop-oldest')
         until(lambda: self.partition()['messages'] <= len(kept), 'the drops')
         self.expect_rest(kept)
 

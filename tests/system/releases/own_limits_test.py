@@ -1,0 +1,115 @@
+# SPDX-License-Identifier: Apache-2.0
+"""mailroom's own limits reject, also as a policy on an AMQP queue. RabbitMQ's limits and stored policies drop."""
+
+import json
+
+import harness
+import earlier
+import upgrading
+from trials import http
+
+REJECT, DROP = 'reject', 'drop-oldest'
+QUEUES = {
+    'own.plain': ({}, REJECT),
+    'own.long': ({'x-max-length': 1000}, REJECT),  # the policy's limit is in force
+    'own.ring': ({'x-max-length': 2}, DROP),
+    'own.ring-of-bytes': ({'x-max-length-bytes': 1000}, DROP),
+    'own.named': ({'x-overflow': 'drop-head'}, DROP),
+    'own.quorum': ({'x-queue-type': 'quorum'}, REJECT),
+    'own.named-quorum': ({'x-queue-type': 'quorum', 'x-overflow': 'drop-head'}, DROP),
+    'operator': ({}, REJECT),
+    'key': ({}, DROP),
+    'form': ({}, REJECT),
+    'file': ({}, REJECT)}
+
+
+def declare(cluster, name, arguments=None):
+    with cluster['n1'].pika() as connection:
+        connection.channel().queue_declare(name, durable=True, arguments=arguments)
+
+
+def overflows(cluster):
+    return {mailbox['name']: mailbox['overflow'] for mailbox in cluster.json('mailbox list')['mailboxes']}
+
+
+def put(cluster, path, **body):
+    http('PUT', f'/api/policies/%2F/{path}', **body)(cluster['n1'], '')
+
+
+def get(cluster, path):
+    return json.loads(cluster['n1'].http(f'/api/{path}')[1])
+
+
+class Limits(upgrading.Case):
+    def expect_in_copies(self, source, expected):
+        source.cli('backup saved')
+        ways = {'native': ('definitions apply -', source.cli('definitions export').stdout),
+                'rabbitmq': ('definitions apply -', json.dumps(get(source, 'definitions'))),
+                'backup': (f'restore {source.folder}/saved', None)}
+        for way, (line, text) in ways.items():
+            with self.subTest(way):
+                copy = self.start(tls=True)
+                copy.cli(line, input=text)
+                self.assertEqual(overflows(copy), expected)
+                copy.kill()
+
+    def test_each_way_in_and_each_export(self):
+        cluster = self.start(tls=True)
+        for name, (arguments, _) in QUEUES.items():
+            declare(cluster, name, arguments)
+        cluster.cli('publish own.plain x --count 100')
+        self.assertEqual(cluster.cli('policy set own ^own --max-messages 10').stderr, '')
+        cluster.cli('policy set cap ^operator --operator --max-bytes 1MiB')
+        put(cluster, 'key', pattern='^key', definition={'max-length': 10})
+        put(cluster, 'form/settings', pattern='^form', definition={}, settings={'max-messages': '10'})
+        cluster.cli('definitions apply -', input='policies: {file: {pattern: ^file, max-bytes: 1KiB}}')
+        cluster.restart()
+        expected = {name: overflow for name, (_, overflow) in QUEUES.items()}
+        self.assertEqual(overflows(cluster), expected)
+        self.assertIn('full', cluster.cli('publish own.plain more', check=False).stderr)
+        self.assertEqual(cluster.json('mailbox show own.plain')['partitions'][0]['messages'], 100)
+        self.expect_in_copies(cluster, expected)
+
+        shown = get(cluster, 'policies/%2F/own')['definition']
+        self.assertEqual(shown, {'max-length': 10, 'overflow': 'reject-publish'})
+        put(cluster, 'own', pattern='^own', definition={**shown, 'message-ttl': 3600000})
+        self.assertEqual(overflows(cluster), expected)
+        put(cluster, 'own', pattern='^own', definition={'max-length': 10})
+        self.assertEqual(overflows(cluster)['own.plain'], DROP)
+
+    def test_a_stored_policy_keeps_its_meaning_until_its_limit_changes(self):
+        cluster = self.old_cluster(earlier.V0_7, tls=True)
+        for name in 'old', 'new':
+            declare(cluster, name)
+        cluster.cli('policy set old ^old --max-messages 10')
+        cluster.cli('backup by_old')
+        upgrading.stop_all_and_run(cluster)
+        upgrading.finish(cluster)
+        cluster.cli('policy set new ^new --max-messages 10')
+        expected = {'old': DROP, 'new': REJECT}
+        self.assertIn('new', cluster.cli('policy list', program=earlier.V0_7.mailroom).stdout)
+        cluster.cli('policy set old ^old --max-messages 10 --ttl 1h')
+        put(cluster, 'old/settings', pattern='^old', definition={}, settings={'ttl': '2h'})
+        put(cluster, 'old', pattern='^ol', definition=get(cluster, 'policies/%2F/old')['definition'])
+        self.assertEqual(overflows(cluster), expected)
+        self.expect_in_copies(cluster, expected)
+        copy = self.start(tls=True)
+        copy.cli(f'restore {cluster.folder}/by_old')
+        self.assertEqual(overflows(copy)['old'], DROP)
+        cluster.cli('policy set old ^old --max-messages 5')
+        self.assertEqual(overflows(cluster)['old'], REJECT)
+
+    def test_a_policy_from_the_trial_survives_a_rollback(self):
+        cluster = self.old_cluster(earlier.V0_7, config={'upgrade_trial': '1h'})
+        declare(cluster, 'q')
+        upgrading.stop_all_and_run(cluster)
+        price = cluster.json('policy set p q --max-messages 10 --dry-run')['price']
+        self.assertTrue(price['mailboxes'][0]['begins_to_drop'])
+        cluster.cli('policy set p q --max-messages 10')
+        self.assertEqual(overflows(cluster), {'q': DROP})
+        upgrading.stop_all_and_run(cluster, earlier.V0_7.mailroomd)
+        self.assertEqual(overflows(cluster), {'q': DROP})
+
+
+if __name__ == '__main__':
+    harness.main()
