@@ -252,7 +252,21 @@ class Mailboxes(Features):
         self.expect_no_login(self.key_of('shop', 'shop-leaked'))
         self.expect_no_login(self.key_of('former'))
 
+    def check_conversion(self):
+        """Each version reads the other's message, and gives it back."""
+        with self.channel() as channel:
+            (_, properties, body), = take(channel, 'typed', 1)
+            decoded = proton.Message()
+            decoded.decode(body)
+            self.equal((decoded.body, properties.type, list(properties.headers)), ({'n': 7}, 'amqp-1.0', ['a']))
+        with self.amqp10() as connection:
+            message = connection.create_receiver('/queues/shop%3Aeu').receive()
+            self.equal((message.body, message.id, message.properties), (b'before', 'm', {'n': 7}))
+        with self.channel() as channel:
+            until(lambda: channel.queue_declare('shop:eu', passive=True).method.message_count, 'its return')
+
     def check_amqp(self):
+        self.check_conversion()
         self.publish_order('after')
         with self.channel(self.key_of('shop')) as channel:
             channel.queue_declare('shop:eu', durable=True)
