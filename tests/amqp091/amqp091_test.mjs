@@ -158,7 +158,7 @@ async function requestsGetReplies(c) {
     const [second] = await take(ch, 'questions', 1);
     await publish(ch, '', second.properties.replyTo, 'direct');
     assert.equal(String((await direct).content), 'direct');
-    await asking.assertQueue('questions', { autoDelete: true }); // it exists, and is not temporary
+    await refused(asking.assertQueue('questions', { autoDelete: true }), '406');
     await client.close();
     await eventually('the reply queue to end', async () => !(await mailroom('mailbox', 'list')).includes(queue));
     await ch.checkQueue('questions');
@@ -210,8 +210,8 @@ async function allProtocolsExchangeMessages(c) {
         rejectUnauthorized: false, reconnect: false, ...login });
     connection.open_receiver('shared');
     const [{ message }] = await once(connection, 'message');
-    assert.deepEqual([String(message.body.content), message.group_id, message.correlation_id, message.application_properties],
-        ['one', 'k', 'c', { n: '5' }]);
+    assert.deepEqual([String(message.body.content), message.correlation_id, message.application_properties],
+        ['one', 'c', options.headers]);
     connection.close();
     await mailroom('publish', 'shared', '--key', 'k2', '--header', 'message-id=7', '--header', 'size=big', 'tea');
     const [m] = await take(ch, 'shared', 1);

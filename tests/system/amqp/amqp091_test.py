@@ -288,7 +288,7 @@ class Behaviour(Clients):
     def test_exchanges_route_to_each_other(self):
         rest, inner = self.exchange('fanout', '/rest'), self.exchange('headers', internal=True)
         outer = self.exchange('topic', ':Order', arguments={'alternate-exchange': rest})
-        self.ch.exchange_declare(outer, 'topic')  # keeps its alternate
+        self.refused(406, self.plain().exchange_declare, outer, 'topic')
         self.refused(406, self.plain().exchange_declare, outer, 'topic', arguments={'alternate-exchange': inner})
         stray = self.bound(rest)
         every, some = (self.bound(inner, '', {'x-match': m, 'n': 1, 'subject': 's'}) for m in ('all', 'any'))
