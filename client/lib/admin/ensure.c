@@ -58,7 +58,9 @@ static int compare(mr_client *c, const mr_resolved *found, const struct settings
     uint64_t ignored = redeclare_rows(&r, REDECLARE_REPORT);
     const struct settings_request update = {wanted->values, redeclare_rows(&r, REDECLARE_UPDATE)};
     mr_error why;
-    if (update.named)
+    if (info_response(found)->resolved->denies_target)
+        code = MR_EDENIED;
+    else if (update.named)
         code = internal_mailbox_update(c, found->mailbox, &update, left_ms(deadline), &why);
     if (code == MR_EDENIED || code == MR_EINVALID) /* the program can still use the mailbox */
         ignored |= update.named;
