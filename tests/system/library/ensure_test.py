@@ -83,6 +83,31 @@ class Ensure(harness.Case):
         self.call('update', self.name, 'retain', '100B')
         self.assertEqual(self.call('read', self.name, 'retain'), 'OK 100B')
 
+    def test_a_named_default_is_a_choice_but_lifts_no_cap(self):
+        self.do('policy set @ ^@ --max-messages 5 --overflow drop-oldest --dedup-window 1m --dead-letter failed')
+        named = 'max-messages', '0', 'overflow', 'reject', 'dedup-window', '0s', 'dead-letter', ''
+        commits = self.cluster['n1'].metric('mailroom_metadata_commits_total')
+        self.call('ensure', f'{self.name}.plain', 'partitions', '1')
+        per_creation = self.cluster['n1'].metric('mailroom_metadata_commits_total') - commits
+        self.call('ensure', self.name, *named)
+        self.assertLessEqual(self.cluster['n1'].metric('mailroom_metadata_commits_total'), commits + 2 * per_creation)
+        for name, expected in (self.name, ['5', 'reject', '0s', '']), \
+                (f'{self.name}.plain', ['5', 'drop-oldest', '1m', 'failed']):
+            self.assertEqual([self.call('read', name, setting)[3:] for setting in named[::2]], expected)
+
+    def test_a_key_chooses_its_partition_and_other_messages_spread(self):
+        def filled():
+            return sum(partition['messages'] > 0 for partition in self.shown()['partitions'])
+        self.call('ensure', self.name, 'partitions', '4')
+        for _ in range(12):
+            self.do('publish @ --key ada x')
+        self.assertEqual(filled(), 1)
+
+        def spread():
+            self.do('publish @ x')
+            return filled() == 4
+        harness.until(spread, 'a message in each partition')
+
     def test_a_wrong_setting_is_named_and_changes_nothing(self):
         self.call('ensure', self.name)
         for words, text in (('tll 1h', "unknown setting 'tll'"), ('owner 1', 'unknown setting'),

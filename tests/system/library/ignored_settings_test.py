@@ -13,8 +13,8 @@ SAMPLES = {'': ('true',), 'N': ('5', '6'), 'DUR': ('90m', '5m'), 'SIZE': ('3GiB'
            'MIN..MAX': ('1s..5m', '1s..6m'), 'NAME': ('a', 'b'), 'X': ('a', 'b'), 'K': ('a', 'b'),
            'durability': ('written', 'none'), 'MODE': ('least-loaded', 'key'), 'overflow': ('drop-oldest',),
            'dead-letter-on': ('expired', 'overflow')}
-JOBS = 'max-deliveries 4 dead-letter failed'
-IGNORED = 'max-deliveries 4, dead-letter failed'
+JOBS = 'max-deliveries 4 ack-timeout 1m'
+IGNORED = 'max-deliveries 4, ack-timeout 1m'
 
 
 class Ensuring(harness.Case):
@@ -53,13 +53,37 @@ class OneRelease(Ensuring):
 
     def test_defaults_and_equal_settings_raise_nothing(self):
         everything = f'{JOBS} partitions 2 retain 1h,1GiB dead-letter-on expired,overflow ttl 1500us'
-        for settings in everything, everything, '', JOBS, 'partitions 1 max-deliveries 0', 'retain 1h', \
-                'dead-letter-on expired':
+        for settings in everything, everything, '', JOBS, 'retain 1h', 'dead-letter-on expired':
             self.assertEqual(self.ensure(settings), '', settings)
         self.expect_no_alert()
+        self.assertEqual(self.ensure('partitions 1 max-deliveries 0'), 'partitions 1, max-deliveries 0')
+
+    def test_a_target_is_added_if_nobody_has_chosen_one(self):
+        def target(name):
+            return self.cluster.json('mailbox show', name)['dead_letter']
+        self.do('mailbox create @', 'mailbox create @.failed', 'publish @ job')
+        for _ in range(2):
+            self.assertEqual(self.ensure(f'dead-letter {self.name}.failed dead-letter-on expired'), '')
+        self.expect_no_alert()
+        self.do('consume @ --count 1 --exec "exit 65"')
+        self.assertEqual(harness.bodies(self.cluster.consume(f'{self.name}.failed', 1)), ['job'])
+        self.do("mailbox create @.none --dead-letter ''", 'mailbox create @.other --dead-letter other',
+                'mailbox create @.removed --dead-letter other', "mailbox update @.removed --dead-letter ''")
+        for suffix, kept, notice in ('none', '', True), ('other', 'other', True), ('removed', '', False):
+            name = f'{self.name}.{suffix}'
+            self.assertEqual((bool(self.ensure('dead-letter failed', name)), target(name)), (notice, kept))
+
+    def test_a_target_needs_the_rights_of_an_update(self):
+        self.ensure('')
+        for user, rights in ('consumer', '--consume @'), ('manager', '--manage @ --consume @'):
+            user = self.cluster.user(f'only-{user}', rights.replace('@', self.name))
+            self.assertEqual(self.ensure('dead-letter failed', user=user), 'dead-letter failed')
+        self.assertEqual(self.cluster.json('mailbox show', self.name)['dead_letter'], '')
+        self.assertNotIn('may not', self.cluster['n1'].log())
+        self.assertIn('only-manager asked for dead-letter failed', harness.until(self.events)[0])
 
     def test_an_update_raises_nothing(self):
-        settings = f'{JOBS} ttl 1h dispatch least-loaded'
+        settings = f'{JOBS} dead-letter failed ttl 1h dispatch least-loaded'
         self.ensure(settings)
         for update in '--max-deliveries 9', '--ttl 0s', '--dispatch round-robin', \
                 "--dead-letter '' --dead-letter-exchange amq.fanout":
@@ -70,8 +94,8 @@ class OneRelease(Ensuring):
 
     def test_a_policy_raises_nothing(self):
         self.ensure('ttl 1h')
-        self.do('policy set @ ^@$ --ttl 1m --max-deliveries 4 --dead-letter-exchange amq.fanout')
-        self.assertEqual(self.ensure(f'ttl 1h {JOBS}'), '')
+        self.do('policy set @ ^@$ --ttl 1m --max-deliveries 4 --ack-timeout 9s --dead-letter-exchange amq.fanout')
+        self.assertEqual(self.ensure(f'ttl 1h {JOBS} dead-letter failed'), '')
         self.expect_no_alert()
         self.do('policy delete @')
         self.assertEqual(self.ensure(f'ttl 1h {JOBS}'), IGNORED)
@@ -102,7 +126,7 @@ class OneRelease(Ensuring):
         self.assertIn(f'of user admin asked for {IGNORED}', harness.until(self.events)[0])
         self.assertEqual(self.counted(), self.before + 1)
         self.assertEqual(self.cluster.json('mailbox show', self.name)['max_deliveries'], 0)
-        self.do('mailbox update @ --dead-letter failed')
+        self.do('mailbox update @ --ack-timeout 1m')
         self.assertEqual(self.ensure(JOBS), 'max-deliveries 4')
 
     def test_the_struct_is_compared_too(self):
@@ -117,7 +141,7 @@ class OneRelease(Ensuring):
         for flag in 'stream', 'ordered-keys':  # a mailbox without one of these is an error
             options.remove((flag, ''))
         self.assertIn(('isolate-retries', 'DUR'), options)
-        self.ensure('')
+        self.ensure('dead-letter chosen')
         for n, (name, placeholder) in enumerate(options):
             first, *others = (f'{name} {value}' for value in SAMPLES.get(name) or SAMPLES[placeholder])
             self.assertEqual(self.ensure(first).replace('1h30m', '90m'), first)
@@ -128,7 +152,7 @@ class OneRelease(Ensuring):
     def test_a_long_list_has_only_names(self):
         self.name = 'n' * 128
         self.ensure('')
-        many = f'partitions 2 max-messages 5 max-bytes 1GiB ttl 1h {JOBS} ack-timeout 1m dedup-window 1m'
+        many = f'partitions 2 max-messages 5 max-bytes 1GiB ttl 1h {JOBS} expires 1h dedup-window 1m'
         self.assertEqual(self.ensure(f'dead-letter-key {"k" * 255}'), 'dead-letter-key')
         self.assertEqual(self.ensure(many), 'partitions, max-messages, max-bytes, ttl, max-deliveries and 3 more')
 

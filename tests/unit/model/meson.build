@@ -1,5 +1,6 @@
 foreach name, uses : {
   'settings': [wire],
+  'redeclare': [base],
   'users': [base],
   'permissions': [expression, login],
   'exchanges': [base],

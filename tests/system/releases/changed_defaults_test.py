@@ -1,0 +1,75 @@
+# SPDX-License-Identifier: Apache-2.0
+"""New mailboxes get today's defaults once the upgrade is finished, and no program of either release is locked out."""
+
+import harness
+import earlier
+import upgrading
+from upgrading import finish, switch
+
+BY_NAME = harness.ROOT / 'tests/system/library/abi/by_name.c'
+
+
+class Defaults(upgrading.Case):
+    def setUp(self):
+        super().setUp()
+        self.cluster = self.old_cluster(earlier.LAST)
+        self.by_name = self.cluster.folder / 'by_name'
+        harness.run(['cc', '-I', harness.ROOT / 'client/include', '-o', self.by_name,
+                     *earlier.with_new_library()['LD_PRELOAD'].split(), BY_NAME, '-L', earlier.NEW_LIBRARY,
+                     '-lmailroom'])
+
+    def old_cli(self, line, check=True):
+        return harness.run([earlier.LAST.mailroom, *line.split()], env=self.cluster.environment(), check=check)
+
+    def setting(self, mailbox, name):
+        return self.cluster.json('mailbox show', mailbox)[name]
+
+    def test_the_route_changes_and_locks_nobody_out(self):
+        self.old_cli('mailbox create old --partitions 4')
+        switch(self.cluster['n1'], 'next')
+        self.do('mailbox create in-trial --partitions 4')
+        finish(self.cluster)
+        self.do('mailbox create new --partitions 4', 'mailbox create spread --partitions 4 --route round-robin')
+        self.old_cli('mailbox create by-old-program --partitions 4')
+        routes = {'old': 'round-robin', 'in-trial': 'round-robin', 'new': 'key', 'spread': 'round-robin',
+                  'by-old-program': 'key'}
+        libraries = (earlier.with_new_library(),
+                     earlier.with_new_library() | {'LD_LIBRARY_PATH': str(earlier.LAST.built / 'client/lib')})
+        for mailbox, route in routes.items():
+            self.do(f'mailbox create {mailbox} --partitions 4')
+            self.old_cli(f'mailbox create {mailbox} --partitions 4')
+            for library in libraries:
+                ensured = harness.run([self.by_name, 'ensure', mailbox, 'partitions', '4'],
+                                      env=self.cluster.environment() | library)
+                self.assertEqual((ensured.stdout.strip(), ensured.stderr), ('OK', ''))
+            self.assertEqual(self.setting(mailbox, 'route'), route)
+        self.assertEqual(self.cluster['n1'].metric('mailroom_ignored_declarations_total'), 0)
+        for mailbox, route in ('old', 'key'), ('new', 'round-robin'):
+            refused = self.cluster.cli(f'mailbox create {mailbox} --partitions 4 --route {route}', check=False)
+            self.assertIn('different route', refused.stderr)
+
+    def test_a_named_default_is_a_choice_during_the_trial_and_after_a_rollback(self):
+        self.do('policy set all . --max-messages 5 --overflow drop-oldest', 'mailbox create switched',
+                'mailbox update switched --dispatch least-loaded')
+        for binary, mailbox in ('previous', 'before'), ('next', 'in-trial'):
+            if binary == 'next':
+                switch(self.cluster['n1'], binary)
+            self.do(f'mailbox create {mailbox} --overflow reject', 'mailbox create switched --dispatch round-robin')
+        switch(self.cluster['n1'], 'previous')
+        self.assertEqual([self.setting(name, 'overflow') for name in ('before', 'in-trial', 'switched')],
+                         ['reject', 'reject', 'drop-oldest'])
+        self.assertEqual(self.setting('switched', 'dispatch'), 'least-loaded')
+
+    def test_a_setting_that_was_set_to_zero_stays_with_its_policy(self):
+        self.do('policy set all . --dedup-window 1m', 'mailbox create q --dedup-window 5s',
+                'mailbox update q --dedup-window 0s')
+        switch(self.cluster['n1'], 'next')
+        finish(self.cluster)
+        self.do('mailbox update q --ttl 1h')
+        self.assertEqual(self.setting('q', 'dedup_window_ms'), 60000)
+        self.do('mailbox update q --dedup-window 0s')
+        self.assertEqual(self.setting('q', 'dedup_window_ms'), 0)
+
+
+if __name__ == '__main__':
+    harness.main()
