@@ -28,10 +28,14 @@ struct settings_request request_of_fields(const struct mailbox_settings *values,
 }
 
 bool request_add(struct settings_request *r, const struct setting *option, const char *text) {
-    r->named |= setting_bit(option);
-    if (option_is_pair(option))
+    if (!option_parse(option, text, &r->values))
+        return false;
+    bool names_second = option_is_pair(option) && setting_is_on(option + 1, &r->values);
+    if (names_second)
         r->named |= setting_bit(option + 1);
-    return option_parse(option, text, &r->values);
+    if (!names_second || setting_is_on(option, &r->values))
+        r->named |= setting_bit(option);
+    return true;
 }
 
 void request_complete(struct settings_request *r) {
