@@ -82,9 +82,9 @@ bool arguments_from_text(const char *text, struct encoder *out) {
     return valid;
 }
 
-bool arguments_text_asks_for_order(const char *text) {
+uint64_t arguments_text_idle_promises(const char *text, const struct mailbox_settings *own) {
     struct encoder e = {0};
-    bool asks = arguments_from_text(text, &e) && queue_asks_for_order(arguments_in(&e));
+    uint64_t rows = arguments_from_text(text, &e) ? queue_idle_promises(arguments_in(&e), own) : 0;
     encoder_free(&e);
-    return asks;
+    return rows;
 }

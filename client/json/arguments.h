@@ -5,7 +5,7 @@
 
 #include <jansson.h>
 
-#include "model/arguments.h"
+#include "model/queue_arguments.h"
 
 /* A new object. The table must be valid. */
 json_t *json_arguments(struct arguments table);
@@ -13,7 +13,7 @@ json_t *json_arguments(struct arguments table);
  * ARGUMENTS_EXPECTED. */
 bool arguments_from_json(json_t *object, struct encoder *out);
 bool arguments_from_text(const char *text, struct encoder *out);
-/* queue_asks_for_order for the record of a queue. False also if the text is no table. */
-bool arguments_text_asks_for_order(const char *text);
+/* queue_idle_promises for a record as text, which may be no table. */
+uint64_t arguments_text_idle_promises(const char *text, const struct mailbox_settings *own);
 
 #endif

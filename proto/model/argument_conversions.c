@@ -284,25 +284,18 @@ static bool same_single(const struct mailbox_settings *a, const struct mailbox_s
     return (a->dispatch == DISPATCH_EXCLUSIVE) == (b->dispatch == DISPATCH_EXCLUSIVE);
 }
 
-static const char *read_order(struct reader *r) {
-    const struct value *v = &r->value;
-    if (v->is_boolean)
-        r->settings->ordered_keys = v->is_true;
-    else if (v->is_integer && (v->integer == 0 || v->integer == 1))
-        r->settings->ordered_keys = v->integer;
-    else if (!flag_parse(v->text, &r->settings->ordered_keys))
+static const char *read_flag(struct reader *r) {
+    bool flag = r->value.is_true || r->value.integer == 1;
+    bool is_bit = r->value.is_integer && (r->value.integer == 0 || flag);
+    if (!r->value.is_boolean && !is_bit && !flag_parse(r->value.text, &flag))
         return "true or false";
+    setting_put(r->settings, r->row->setting, flag);
     return NULL;
 }
 
-static bool write_order(const struct row *row, const struct mailbox_settings *s, struct value *out) {
-    out->is_true = s->ordered_keys;
+static bool write_flag(const struct row *row, const struct mailbox_settings *s, struct value *out) {
+    out->is_true = setting_get(s, row->setting);
     return out->is_true;
-}
-
-/* A program that does not ask for the order can still use a queue that keeps it. */
-static bool same_order(const struct mailbox_settings *declared, const struct mailbox_settings *existing) {
-    return !declared->ordered_keys || existing->ordered_keys;
 }
 
 /* An unknown value is no error, because stored declarations and exports may have any. */
@@ -335,4 +328,4 @@ const struct conversion as_type = {read_type, write_type, same_type};
 const struct conversion as_priority = {read_priority, write_priority, same_priority};
 const struct conversion as_dispatch = {read_dispatch, write_dispatch, same_dispatch};
 const struct conversion as_single = {read_single, write_single, same_single};
-const struct conversion as_order = {read_order, write_order, same_order};
+const struct conversion as_flag = {read_flag, write_flag};

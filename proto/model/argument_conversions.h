@@ -44,6 +44,6 @@ const struct setting *argument_setting(const struct row *row); /* never NULL */
 
 extern const struct conversion as_number, as_lifetime, as_timeout, as_age, as_history_size, as_overflow,
     as_redeliveries, as_isolation, as_retry_type, as_retry_min, as_retry_max, as_exchange, as_key,
-    as_strategy, as_locator, as_type, as_priority, as_dispatch, as_single, as_order;
+    as_strategy, as_locator, as_type, as_priority, as_dispatch, as_single, as_flag;
 
 #endif

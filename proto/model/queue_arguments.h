@@ -17,7 +17,7 @@
 #define POLICY_KEY_ISOLATION   "isolate-retries"
 #define ARGUMENT_ORDER         "x-ordered-keys"
 #define ISOLATION_EXPECTED     "a number of milliseconds, 0 or more"
-#define ORDER_ONLY_RECORDED    "the queue was created without ordered-keys, and only a new queue can get them"
+#define PROMISE_ONLY_RECORDED  "the queue was created without that setting, and only a new queue can get it"
 
 /* A late argument, or its key in a policy, is one that an earlier release has stored without an effect. So it
  * never makes a declaration fail, and it acts only from the level of its setting on. */
@@ -64,9 +64,9 @@ struct wrong_argument queue_settings(const struct queue_declaration *q, struct m
 struct queue_choices queue_choices(struct arguments arguments);
 /* Whether x-dispatch names this mode. */
 bool queue_asks_for_dispatch(struct arguments arguments, enum dispatch mode);
-/* Whether x-ordered-keys is true. The record of a queue may say so although the queue lacks the setting,
- * because releases before 0.7.0 stored the argument without an effect. Only the setting counts. */
-bool queue_asks_for_order(struct arguments arguments);
+/* Returns the promises (setting_bit) that a queue's record asks for, but that the queue lacks. A release from
+ * before a promise has recorded its argument without an effect. Only the setting counts. */
+uint64_t queue_idle_promises(struct arguments recorded, const struct mailbox_settings *own);
 /* Whether x-overflow, or the key `overflow` of a policy, is reject-publish-dlx. */
 static inline bool queue_asks_to_forward_refused(struct arguments arguments, bool of_policy) {
     struct argument a;
@@ -84,7 +84,9 @@ bool queue_age_parse(const char *text, size_t size, usec_t *out);
 
 /* Whether an argument, or a key of a policy, has an effect on queues. Only a->name is read. */
 bool queue_argument_known(const struct argument *a, bool of_policy);
-bool queue_argument_is_late(const struct argument *a);
+enum setting_role queue_argument_role(const struct argument *a);
+/* Returns the name of the argument that gives a kind, a promise or a switch. */
+const char *queue_argument_name(const struct setting *setting);
 /* Whether an argument of a valid declaration has an effect with its value, on a stream or another queue. */
 bool queue_argument_acts(const struct argument *a, struct arguments all, bool stream);
 /* Whether the key of a policy gives a row of the table of settings. */
@@ -98,10 +100,14 @@ struct arguments queue_policy_keys_of(const struct mailbox_settings *s, uint32_t
 /* Adds to *out the arguments that ask to reject at a limit, or to keep dead letters. */
 void queue_arguments_against_loss(struct arguments all, struct encoder *out);
 /* Adds the arguments that have an effect, and returns the sorted table. Controllers of earlier releases must
- * get the same table, so late arguments and x-ordered-keys are left out. */
+ * get the same table, so switches and promises are left out. */
 struct arguments queue_arguments_known(struct arguments all, struct encoder *out);
 /* The same with the arguments that stand for these settings. */
 struct arguments queue_arguments_of(const struct mailbox_settings *s, struct encoder *out);
+/* The same with a queue's record, but with the switches and promises that the queue has. A switch that is
+ * off, and x-dispatch, are added only if `chosen` has them. */
+struct arguments queue_arguments_acting(struct arguments recorded, const struct mailbox_settings *own,
+                                        uint32_t chosen, struct encoder *out);
 
 /* Returns in *out the settings that a queue has got from its recorded arguments. The flags, the type, the
  * promises and the switches are those of `own`. False: the arguments are not valid for that queue. */

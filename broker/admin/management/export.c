@@ -51,22 +51,18 @@ static bool list_vhosts(struct inquiry *q) {
     return !q->by.error.code;
 }
 
-/* The declared arguments, with the late ones as the mailbox has been given them since. An import
- * follows x-ordered-keys, so that argument must agree with the setting. */
+/* The declared arguments, with the switches and promises that the mailbox has now, because an import follows
+ * them. */
 static json_t *exported_arguments(const mr_declared *declared) {
-    struct encoder scratch = {0};
-    json_t *all = json_arguments(arguments_shown(declared, &scratch));
-    int mode = declared->own->dispatch;
-    if (mode == MR_DISPATCH_LEAST_LOADED || mr_declared_chosen(declared) & MR_UPDATE_DISPATCH)
-        json_object_set_new(all, ARGUMENT_DISPATCH, json_string(mr_dispatch_name(mode)));
-    usec_t window = internal_declaration(declared).own.isolate_retries;
-    if (window || mr_declared_chosen(declared) & SETTINGS_ISOLATE_RETRIES)
-        json_object_set_new(all, ARGUMENT_ISOLATION, json_integer((json_int_t)duration_ms(window)));
-    if (internal_declaration(declared).own.ordered_keys)
-        json_object_set_new(all, ARGUMENT_ORDER, json_true());
-    else
-        json_object_del(all, ARGUMENT_ORDER);
-    encoder_free(&scratch);
+    const struct mailbox_settings own = internal_declaration(declared).own;
+    struct encoder shown = {0}, acting = {0};
+    uint32_t chosen = mr_declared_chosen(declared);
+    if (own.dispatch == DISPATCH_LEAST_LOADED)
+        chosen |= SETTINGS_DISPATCH;
+    json_t *all =
+        json_arguments(queue_arguments_acting(arguments_shown(declared, &shown), &own, chosen, &acting));
+    encoder_free(&shown);
+    encoder_free(&acting);
     return all;
 }
 

@@ -179,9 +179,13 @@ json_t *setting_texts_of_mailbox(mr_client *client, const char *name, mr_error *
         json_object_set_new(origins, label, json_name(text));
     }
     warn_of_arguments(warnings, d.arguments, s.stream);
-    if (!s.ordered_keys && queue_asks_for_order(d.arguments))
-        json_array_append_new(
-            warnings, json_string("the argument '" ARGUMENT_ORDER "' has no effect: " ORDER_ONLY_RECORDED));
+    uint64_t idle = queue_idle_promises(d.arguments, &s);
+    SETTINGS_FOREACH(row) {
+        if (idle & setting_bit(row))
+            json_array_append_new(warnings,
+                                  json_sprintf("the argument '%s' has no effect: " PROMISE_ONLY_RECORDED,
+                                               queue_argument_name(row)));
+    }
     mr_info_free(info);
     return json_pack("{s:o, s:o, s:o, s:o}", "own", setting_texts(&d.own, POLICY_FIELDS), "in_force",
                      in_force, "origins", origins, "warnings", warnings);

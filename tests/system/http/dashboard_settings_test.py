@@ -148,7 +148,7 @@ class Settings(harness.Case):
         self.cli('mailbox update c --max-messages 200')
         self.done('PUT', 'queues/@/c/settings', settings={'ttl': '', 'dead-letter-exchange': '', 'dead-letter-on': ''})
         exported = self.done('GET', 'definitions/@')
-        self.assertEqual([q['name'] for q in exported['queues'] if 'mailroom_settings' not in q], ['plain'])
+        self.assertEqual([q['name'] for q in exported['queues'] if 'mailroom_settings' not in q], ['b', 'log', 'plain'])
         self.done('PUT', 'vhosts/@2')
         self.done('POST', 'definitions/@2', **exported)
         self.assertEqual(settings(self.name + '2'), settings(self.name))
