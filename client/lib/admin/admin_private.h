@@ -32,11 +32,6 @@ int peek_held(mr_client *c, Mr__MailboxPeek what, const Mr__HoldState *held, mr_
 int held_check(const Mr__HoldState *begun, const Mr__HoldState *now, mr_error *error);
 void peeked_attributes(struct info *info, const Mr__PeekedMessage *in, mr_peeked *out);
 
-/* requests.c: mr_mailbox_resolve. Unless `wanted` is NULL, the gateway reports the settings that the mailbox
- * ignores (model/mismatch.h). */
-int mailbox_resolve(mr_client *c, const char *address, const struct settings_request *wanted,
-                    int64_t timeout_ms, const mr_resolved **resolved, mr_error *error);
-
 /* ensure.c: with NULL for `request`, a new mailbox gets the defaults, and any kind of mailbox will do. */
 int mailbox_ensure(mr_client *c, const char *mailbox, const struct settings_request *request,
                    int64_t timeout_ms, mr_error *error);
