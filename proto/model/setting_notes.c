@@ -39,7 +39,7 @@ static struct note overflow_note(const struct mailbox_settings *s, const struct 
         return (struct note){"dropped messages do not become dead letters; add overflow to dead-letter-on",
                              FIELDS_LENGTH | FIELDS_ROUTE};
     return note_if(s->overflow != d->own.overflow && !(settings_from_policies(d) & SETTINGS_OVERFLOW),
-                   "as for any AMQP queue with a limit", 0);
+                   "as for any AMQP queue with RabbitMQ's limits", 0);
 }
 
 #define TEXT_POISON "without max-deliveries, a poison message stops its key "

@@ -203,9 +203,9 @@ class Commands(Case):
         self.queue('routed', 20)
         file = '''
             policies:
-              - {name: first, pattern: ^guarded, max-messages: 5}
+              - {name: first, pattern: ^guarded, definition: {max-length: 5}}
               - {name: second, pattern: ^guarded, max-messages: 50}
-              - {name: routed, pattern: ^routed, max-messages: 5, dead-letter-exchange: overflow}
+              - {name: routed, pattern: ^routed, definition: {max-length: 5}, dead-letter-exchange: overflow}
             mailboxes: {guarded: {overflow: [reject]}, spilled: {}}
             exchanges: {overflow: {type: fanout, bindings: [{mailbox: spilled}]}}'''
         price = self.cluster.json('definitions apply -', input=file)['price']
