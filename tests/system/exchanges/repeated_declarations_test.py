@@ -41,7 +41,7 @@ class Repeats(harness.Case):
             declare(self.channel(node))
             for line in lines:
                 node.cli(line)
-            with self.assertRaisesRegex(pika.exceptions.ChannelClosedByBroker, 'another type'):
+            with self.assertRaisesRegex(pika.exceptions.ChannelClosedByBroker, "inequivalent arg 'type'"):
                 self.channel(node).exchange_declare('events', 'fanout', durable=True)
         self.assertEqual(self.administration(), before)
         self.assertIn('different', cluster.cli('mailbox create jobs --ttl 2h', check=False).stderr)

@@ -115,7 +115,7 @@ class Settings(harness.Case):
         self.create('creator', {}, arguments=arguments)
         self.cli('mailbox update creator --dead-letter-on overflow')
         self.create('q', {})
-        self.cli('mailbox update q --ttl 1s --dead-letter-exchange amq.topic')
+        self.cli('mailbox update q --ttl 1s --dead-letter-exchange amq.topic --dead-letter-on overflow')
         for name in 'creator', 'q':
             channel.queue_declare(name, durable=True, arguments=arguments)
         command = re.search("'mailroom (.*--dead-letter-on.*)'", harness.until(lambda: advice('q'))[0])[1]
