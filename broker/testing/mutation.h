@@ -110,7 +110,6 @@
     /* job queues */ \
     X(promoted_early, "a scheduled message gets its offset when it is due: it is delivered early") \
     X(taken_not_in_checkpoint, "checkpoints say which scheduled messages were moved: they are stored twice") \
-    X(waiting_read_forgotten, "a read that waits for its turn outlasts the work before it: a subscription waits for a batch for ever") \
     X(merged_times_forgotten, "a merged backlog keeps the time of its first message: consumers get expired messages") \
     X(expired_delivered, "no delivery starts after a message has expired: consumers get outdated messages") \
     X(dead_batch_counted, "the ledger's sums leave out dead batches: stored messages only grow") \

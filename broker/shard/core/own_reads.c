@@ -5,7 +5,6 @@
 
 #include "base/xalloc.h"
 #include "shard/core/core.h"
-#include "testing/mutation.h"
 
 enum {
     TURN_US = 1000000,
@@ -54,7 +53,7 @@ void own_reads_count(struct hosted_partition *h) {
     struct own_reader *r = h->own_reader;
     size_t bytes = r && h->partition ? mailbox_work_bytes(h->partition->mailbox) : 0;
     bool has_asked = r && h->partition && !r->has_turn; /* not every read counts as work */
-    if (has_asked && (bytes || !MUTATED(waiting_read_forgotten)))
+    if (has_asked)
         return;
     if (!bytes) {
         own_reads_forget(h);
