@@ -14,7 +14,6 @@ import contextlib
 import json
 import os
 import shutil
-import signal
 import subprocess
 import sys
 import time
@@ -109,8 +108,7 @@ class Shortages(Programs):
 
     def test_jobs_without_a_majority(self):
         others = self.nodes[1:]
-        self.expect_no_loss(lambda: [node.signal(signal.SIGSTOP) for node in others],
-                            lambda: [node.signal(signal.SIGCONT) for node in others], 15)
+        self.expect_no_loss(lambda: [node.kill() for node in others], lambda: [node.start() for node in others], 15)
 
 
 class Celery(CeleryPrograms, Application, harness.Case):

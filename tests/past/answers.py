@@ -41,7 +41,8 @@ def record(node):
 
 
 def in_present_form(recorded):
-    """Release 0.3.0 kept an empty virtual host as an exchange, and exported a policy's target without a list."""
+    """Release 0.3.0 kept an empty virtual host as an exchange, and exported a policy's target without a list.
+    Releases up to 0.7.0 exported a policy's own limits without one."""
     replies = recorded['replies']
     export = replies.get('definitions export', {})
     if export.get('exchanges', {}).pop(EMPTY_VHOST_OF_0_3, None):
@@ -50,6 +51,10 @@ def in_present_form(recorded):
         for policy in export['policies']:
             if 'dead-letter' in policy:
                 policy['dead-letter'] = [policy['dead-letter']]
+    for policy in export.get('policies', []):
+        drops = 'overflow' not in policy and 'max-length' not in policy.get('definition', '')
+        if drops and policy.get('apply-to') != 'streams':
+            policy.update({key: [policy[key]] for key in ('max-messages', 'max-bytes') if key in policy})
     return recorded
 
 

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""By default, AMQP clients stay with a node that is cut off, and go on after the repair."""
+"""With amqp.close_when_cut_off 0s, AMQP clients stay with a node that is cut off, and go on after the repair."""
 
 import pika
 import proton.utils
@@ -43,7 +43,7 @@ class Worker:
 
 class Waiting(Case):
     def test_consumers_go_on_or_are_cancelled(self):
-        cluster = self.start(3, network=self.net)
+        cluster = self.start(3, {'amqp': {'close_when_cut_off': '0s'}}, network=self.net)
         lost, other = cluster['n3'], cluster['n1']
         connection, one = lost.pika(), self.proton(lost)
         single = {'arguments': {'x-single-active-consumer': True}}
