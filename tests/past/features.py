@@ -451,7 +451,8 @@ class Policies(Features):
         self.cli('policy set late ^lasting --max-messages 11')
         with self.channel() as channel:
             channel.queue_declare('declared', durable=True, arguments={'x-max-length': 5})
-            channel.queue_declare('declared', durable=True, arguments={'x-max-priority': 5})  # has no effect
+            with contextlib.suppress(pika.exceptions.ChannelClosedByBroker):  # before 0.8.0, it only has no effect
+                channel.queue_declare('declared', durable=True, arguments={'x-max-priority': 5})
 
     def check(self):
         self.expect('restored', ['open'])
