@@ -403,14 +403,14 @@ static int mailbox_ready(struct bench *b, struct settings_args *s) {
     mr_client *client = b->cli->client;
     mr_error error;
     int code = MR_ENOTFOUND;
-    names_declare(b->cli, b->mailbox, &s->settings);
-    if (!settings_args_any(s)) {
+    names_declare(b->cli, b->mailbox, &s->request.values);
+    if (!s->request.named) {
         const mr_mailbox_info *info;
         code = mr_mailbox_show(client, b->mailbox, MR_TIMEOUT_DEFAULT, &info, &error);
         if (code == MR_OK)
             mr_info_free(info);
     }
-    const struct mailbox_creation creation = {b->mailbox, &(struct settings_request){s->settings}};
+    const struct mailbox_creation creation = {b->mailbox, &s->request};
     if (code == MR_ENOTFOUND)
         code = internal_mailbox_create(client, &creation, MR_TIMEOUT_DEFAULT, &error);
     return code == MR_OK ? EXIT_DONE : cli_fail(b->cli, &error);
@@ -475,7 +475,7 @@ static int run(struct cli *cli, char **argv) {
                                     .size = b.size,
                                     .publishes = b.what & BENCH_PUBLISH ? b.count : 0,
                                     .consumes = b.what & BENCH_CONSUME,
-                                    .asks_auto_delete = s.settings.auto_delete,
+                                    .asks_auto_delete = s.request.values.auto_delete,
                                     .accepts_loss = accepts_loss};
     if (!bench_guard_start(&b.guard, cli->client, &plan))
         return cli_fail(cli, &b.guard.error);

@@ -65,17 +65,19 @@ static int set(struct cli *cli, char **argv) {
     if (code != EXIT_DONE)
         return code;
     settings_args_apply(&s);
-    if (s.fixed)
-        return args_wrong(cli, s.fixed, "is fixed when a mailbox is created, so a policy cannot set it");
+    const struct setting *fixed = request_fixed(&s.request);
+    if (fixed)
+        return args_wrong(cli, fixed->option,
+                          "is fixed when a mailbox is created, so a policy cannot set it");
     if (alternate && (of_operator || (target != POLICY_TO_ALL && target != POLICY_TO_EXCHANGES)))
         return args_wrong(cli, "--alternate", "needs " POLICY_ALTERNATE_NEEDS);
-    if (s.fields && target == POLICY_TO_EXCHANGES)
+    if (s.request.named && target == POLICY_TO_EXCHANGES)
         return args_wrong(cli, "--apply-to", "exchanges have no settings but --alternate");
     if (strategy >= 0 && (target == POLICY_TO_CLASSIC || target == POLICY_TO_EXCHANGES))
         return args_wrong(cli, "--dead-letter-strategy", "a policy has it only for quorum queues");
     if (!expression_check(p.items[1], why, sizeof why))
         return args_wrong(cli, "PATTERN", "'%.200s' is not a valid regular expression: %s", p.items[1], why);
-    if ((code = settings_connect(cli, &targets, &s.settings)) != EXIT_DONE)
+    if ((code = settings_connect(cli, &targets, &s.request.values)) != EXIT_DONE)
         return code;
     if (strlen(p.items[1]) > POLICY_PATTERN_BYTES_MAX)
         return cli_failed(cli, MR_EINVALID, "the pattern of a policy has at most %d bytes",
@@ -85,8 +87,8 @@ static int set(struct cli *cli, char **argv) {
     policy_init(&c.policy, cli->vhost, p.items[0], of_operator);
     snprintf(c.policy.pattern, sizeof c.policy.pattern, "%s", p.items[1]);
     c.policy.priority = priority;
-    c.policy.fields = s.fields;
-    c.policy.settings = s.settings;
+    c.policy.fields = request_fields(&s.request);
+    c.policy.settings = s.request.values;
     c.policy.target = (enum policy_target)target;
     c.policy.definition = definition_of(alternate, strategy, &definition);
     code = change_run(cli, &c, consent, "set", c.policy.name);

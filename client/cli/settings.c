@@ -13,12 +13,12 @@ static bool on_option(void *out, const char *text) {
     char warning[VALUE_WARNING_BYTES];
     if (option_misleads(o->row, text, warning))
         print_line(stderr, "mailroom: warning: %s", warning);
-    return option_parse(o->row, text, &o->all->settings);
+    return request_add(&o->all->request, o->row, text);
 }
 
 void settings_args_init(struct settings_args *s) {
     memset(s, 0, sizeof *s);
-    settings_default(&s->settings);
+    request_init(&s->request);
 }
 
 void settings_args_table(struct settings_args *a, struct arg *out) {
@@ -29,7 +29,8 @@ void settings_args_table(struct settings_args *a, struct arg *out) {
         *o = (struct settings_option){a, row};
         const char *expected = option_expected(row, o->expected);
         if (row->type == SETTING_FLAG)
-            *out++ = (struct arg){row->option, ARG_FLAG, (char *)&a->settings + row->place.offset, &o->given};
+            *out++ = (struct arg){row->option, ARG_FLAG, (char *)&a->request.values + row->place.offset,
+                                  &o->given};
         else
             *out++ = (struct arg){row->option, ARG_CUSTOM, o, &o->given, expected, .parse_custom = on_option};
         row += option_is_pair(row);
@@ -52,18 +53,11 @@ int settings_connect(struct cli *cli, const struct settings_targets *t, struct m
 }
 
 void settings_args_apply(struct settings_args *a) {
-    a->settings = settings_to_send(&a->settings);
-    SETTINGS_FOREACH(row) {
-        if (!a->options[row - settings_table].given)
-            continue;
-        a->fields |= row->update;
-        if (!row->update && !a->fixed)
-            a->fixed = row->option;
+    SETTINGS_FOREACH(row) { /* the parser itself stores flags and targets */
+        if (a->options[row - settings_table].given)
+            a->request.named |= setting_bit(row);
     }
-}
-
-bool settings_args_any(const struct settings_args *a) {
-    return a->fields || a->fixed;
+    request_complete(&a->request);
 }
 
 bool print_setting(const struct setting *row, const struct mailbox_settings *s, const char *note) {

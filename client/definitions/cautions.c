@@ -63,6 +63,7 @@ json_t *cautions_of_price(struct price *price, bool has_names) {
         if (!price_settings(price, m->name, &in_force, &(mr_error){0}))
             continue;
         struct declaration d = {.own = m->planned->own};
+        declaration_set_named(&d, m->planned->named);
         for (int i = 0; i < POLICY_LAYERS; i++) {
             snprintf(d.policies[i].name, sizeof d.policies[i].name, "%s", m->planned->policies[i]);
             d.policies[i].fields = m->planned->decided[i];

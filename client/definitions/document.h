@@ -18,9 +18,10 @@ struct document { /* set `file`; the rest starts as 0 */
     json_t *errors;                  /* the first ones, as text */
     size_t errors_count;             /* all */
     char place[DOCUMENT_TEXT_BYTES]; /* for errors: "mailbox orders" */
-    bool before_limit_pins; /* a backup by release 0.7 or earlier: the limits of all policies count as pinned
-                             */
-    bool before_pins;       /* a backup by release 0.3 or earlier: all dead-letter targets count as pinned */
+    /* A backup by release 0.7 or earlier: the limits of all policies count as pinned, and a new mailbox
+     * without a route gets round-robin. */
+    bool before_names;
+    bool before_pins; /* a backup by release 0.3 or earlier: all dead-letter targets count as pinned */
 };
 
 /* False: see d->errors. Call document_free in both cases. */

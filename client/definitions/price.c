@@ -5,10 +5,12 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/level.h"
 #include "base/xalloc.h"
 #include "client/definitions/change_plan.h"
 #include "client/json/declared.h"
 #include "client/json/json.h"
+#include "model/dead_letter_causes.h"
 #include "model/dead_letter_key.h"
 #include "model/forecast.h"
 #include "model/removal.h"
@@ -377,13 +379,18 @@ static void try_update(struct attempt *a, const struct change *c) {
     if (!m)
         return;
     change_plan_state_of(plan, m, &next);
-    if (c->fields & SETTINGS_DISPATCH)
-        check(a, settings_check_switch(next.own.dispatch, c->settings.dispatch, &detail), &detail);
+    struct declaration before = {.own = next.own};
+    declaration_set_named(&before, next.named);
+    struct settings_request update = {next.own, c->request.named, c->request.cleared};
+    settings_merge(&update.values, &c->request.values, request_fields(&update));
+    request_imply_causes(&update, &before);
+    uint32_t fields = request_fields(&update);
+    check(a, settings_check_switch(next.own.dispatch, update.values.dispatch, &detail), &detail);
     if (a->error->code)
         return;
-    settings_merge(&next.own, &c->settings, c->fields);
-    next.chosen |= c->fields & DECLARATION_CHOOSABLE;
-    next.asked |= c->fields;
+    next.own = update.values;
+    next.named = (next.named | settings_rows_of(fields)) & ~settings_rows_of(update.cleared);
+    next.asked |= fields;
     check(a, settings_check(&next.own, &detail), &detail);
     if (!goes_on(a))
         return;
@@ -427,13 +434,12 @@ bool price_add(struct price *p, const struct change *c, enum price_limit limit, 
     return added;
 }
 
-void price_create(struct price *p, const char *mailbox, const struct mailbox_settings *own,
-                  const char *arguments, unsigned chosen, uint32_t asked) {
-    struct change_plan_mailbox *m = change_plan_add_mailbox(&p->plan, mailbox, arguments);
+void price_create(struct price *p, const struct mailbox_creation *creation) {
+    struct change_plan_mailbox *m = change_plan_add_mailbox(&p->plan, creation->name, creation->arguments);
     m->planned = xcalloc(1, sizeof *m->planned);
-    m->planned->chosen = chosen;
-    m->planned->asked = asked;
-    m->planned->own = *own;
+    m->planned->own = creation->request->values;
+    m->planned->named = creation->request->named | request_of_values(&m->planned->own).named;
+    m->planned->asked = settings_fields_of(m->planned->named);
 }
 
 bool price_settings(struct price *p, const char *mailbox, struct mailbox_settings *out, mr_error *error) {
@@ -443,6 +449,10 @@ bool price_settings(struct price *p, const char *mailbox, struct mailbox_setting
     if (!m)
         return false;
     if (!m->info) {
+        struct settings_request creation = {m->planned->own, m->planned->named};
+        if (p->plan.policies_hidden || p->plan.level >= GATE_NAMED_SETTINGS)
+            request_take_defaults(&creation);
+        m->planned->own = creation.values;
         change_plan_choose(&p->plan, m, NULL, m->planned);
         change_plan_derive(&p->plan, m, NULL, m->planned);
     }
@@ -459,9 +469,7 @@ int change_make(mr_client *client, const struct change *c, mr_error *error) {
     case CHANGE_POLICY_DELETE:
         return mr_policy_delete(client, p->vhost, p->name, p->flags, MR_TIMEOUT_DEFAULT, error);
     case CHANGE_MAILBOX_UPDATE:
-        return internal_mailbox_update(client, c->name,
-                                       &(struct settings_request){c->settings, settings_rows_of(c->fields)},
-                                       MR_TIMEOUT_DEFAULT, error);
+        return internal_mailbox_update(client, c->name, &c->request, MR_TIMEOUT_DEFAULT, error);
     default:
         return mr_vhost_delete(client, c->name, MR_TIMEOUT_DEFAULT, error);
     }

@@ -26,11 +26,10 @@ enum change_kind { CHANGE_POLICY_SET, CHANGE_POLICY_DELETE, CHANGE_MAILBOX_UPDAT
 
 struct change {
     enum change_kind kind;
-    struct policy policy;             /* as for internal_policy_set */
-    const char *name;                 /* of the mailbox or virtual host */
-    unsigned fields;                  /* of the update */
-    struct mailbox_settings settings; /* of the update */
-    bool is_new_policy;               /* for the order within a document */
+    struct policy policy;            /* as for internal_policy_set */
+    const char *name;                /* of the mailbox or virtual host */
+    struct settings_request request; /* of the update */
+    bool is_new_policy;              /* for the order within a document */
 };
 
 struct price *price_new(mr_client *client);
@@ -40,9 +39,8 @@ void price_free(struct price *p); /* p may be NULL */
 bool price_add(struct price *p, const struct change *c, enum price_limit limit, mr_error *error);
 /* After the limit has refused a change: "in mailbox orders, it would remove 490 stored messages". */
 const char *price_refusal(const struct price *p);
-/* Notes a mailbox that will be created, for price_settings. arguments may be NULL. */
-void price_create(struct price *p, const char *mailbox, const struct mailbox_settings *own,
-                  const char *arguments, unsigned chosen, uint32_t asked);
+/* Notes a mailbox that will be created, for price_settings and its cautions. */
+void price_create(struct price *p, const struct mailbox_creation *creation);
 /* The exchanges and bindings that will exist beside the cluster's; NULL: none. The caller keeps the table. */
 void price_plan_exchanges(struct price *p, const struct exchanges *table);
 /* Counts again. True: the losses have grown by more than a tenth. */

@@ -8,6 +8,7 @@
 
 #include "model/arguments.h"
 #include "model/queue_names.h"
+#include "model/settings_request.h"
 
 #define ARGUMENT_TEXT_EXPECTED "a string of at most 255 bytes"
 #define ARGUMENT_DISPATCH      "x-dispatch"
@@ -42,8 +43,8 @@ struct queue_declaration {
     bool durable, exclusive, auto_delete;
     bool default_quorum; /* the default queue type of the virtual host */
     bool from_file;      /* numbers and strings stand for each other, and null for nothing */
-    bool ordered_keys;   /* asked for outside the arguments */
     struct arguments arguments;
+    const struct settings_request *beside; /* an operator's settings beside the arguments; may be NULL */
 };
 
 struct wrong_argument {

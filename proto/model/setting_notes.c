@@ -86,12 +86,12 @@ const char *setting_note(const struct setting *row, const struct mailbox_setting
     return note_of(row, in_force, d).text;
 }
 
-/* Returns true, and writes the caution, if a policy replaces the mailbox's own value of this option. */
+/* Returns true, and writes the caution, if a policy replaces a value that the mailbox names. */
 static bool is_replaced(const struct setting *row, const struct mailbox_settings *in_force,
                         const struct declaration *d, struct caution *out) {
     char own[OPTION_TEXT_BYTES], acting[OPTION_TEXT_BYTES];
     const struct setting_origin origin = setting_origin(row, d);
-    if (!origin.kind || option_named(row->option) != row)
+    if (!origin.kind || option_of(row) != row || !(row->update & settings_fields_of(declaration_named(d))))
         return false;
     option_format(row, &d->own, own);
     option_format(row, in_force, acting);

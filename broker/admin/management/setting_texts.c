@@ -20,11 +20,11 @@ const char *setting_label(const struct setting *row, char out[SETTING_LABEL_BYTE
     return out;
 }
 
-/* Most flags and the other rows without help follow from the type of a queue, or from its program. */
+/* The rows without a field follow from the type of a queue, or from its program. */
 static bool has_field(const struct setting *row) {
-    if (SETTING_IS(row, ordered_keys))
-        return true;
-    return row->type != SETTING_FLAG && (row->help[0] || row->update);
+    if (row->role == ROLE_KIND || SETTING_IS(row, no_default) || SETTING_IS(row, auto_delete))
+        return false;
+    return row->help[0] || row->update;
 }
 
 const struct setting *setting_labelled(const char *label) {

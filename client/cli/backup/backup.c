@@ -137,6 +137,12 @@ static json_t *commit(struct backup *b, int64_t began_us) {
     json_t *root = b->definitions, *defined = json_object_get(root, "mailboxes"), *files = json_object();
     progress_end(&b->progress);
     b->progress = (struct progress){.verb = "checked", .kind = b->progress.kind};
+    for (size_t i = 0; i < b->exported->count; i++) { /* an export omits the route of a single partition */
+        const mr_mailbox_info *m = b->exported->mailboxes[i];
+        if (m->settings->route == MR_ROUTE_ROUND_ROBIN)
+            json_object_set_new(json_object_get(defined, m->name), "route",
+                                json_string(route_name(ROUTE_ROUND_ROBIN)));
+    }
     write_definitions(b, root, &crc);
     for (struct source *s = b->sources; s && backup_goes_on(b); s = s->hh.next) {
         if (!json_object_get(defined, s->name))
@@ -165,7 +171,7 @@ static json_t *commit(struct backup *b, int64_t began_us) {
                               json_sprintf("%" PRIx64, b->folder.cluster), "definitions_crc", (json_int_t)crc,
                               "mailboxes", files);
     json_object_set_new(index, "pins", json_true()); /* see before_pins in struct document */
-    json_object_set_new(index, "limit_pins", json_true());
+    json_object_set_new(index, "names", json_true());
     if (b->folder.generation)
         json_object_set_new(index, "generation", json_integer(b->folder.generation));
     if (b->folder.cluster && backup_goes_on(b) && cluster_id(b->cli->client) != b->folder.cluster)

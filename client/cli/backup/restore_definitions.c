@@ -130,7 +130,7 @@ int restore_definitions(struct restore *r, json_t *only, struct definitions_resu
                     "%.160s is damaged: its checksum does not match; --skip-damaged uses it as it is", path);
     int code = r->folder.error.code ? EXIT_DONE : definitions_read(r->cli, path, &d);
     d.before_pins = !json_is_true(json_object_get(r->index, "pins"));
-    d.before_limit_pins = !json_is_true(json_object_get(r->index, "limit_pins"));
+    d.before_names = !json_is_true(json_object_get(r->index, "names"));
     if (d.root)
         narrow(r, &d, only, limits);
     if (r->folder.error.code)
