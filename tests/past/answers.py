@@ -20,6 +20,9 @@ OF_THE_MOMENT = '|'.join((
     r'/messages/.*/(n|last|crc)'))  # of the line in its file
 TIME_TOLERANCE_S = 1
 EMPTY_VHOST_OF_0_3 = 'vh.empty.mailroom.vhost'
+REWORDED_NOTE = ("a policy's limit drops the oldest messages, an own limit rejects new ones",
+                 "a policy's max-length drops the oldest messages, mailroom's limits reject")
+
 
 
 def lines(text):
@@ -55,7 +58,7 @@ def in_present_form(recorded):
         drops = 'overflow' not in policy and 'max-length' not in policy.get('definition', '')
         if drops and policy.get('apply-to') != 'streams':
             policy.update({key: [policy[key]] for key in ('max-messages', 'max-bytes') if key in policy})
-    return recorded
+    return json.loads(json.dumps(recorded).replace(*REWORDED_NOTE))
 
 
 def stored_messages(node):

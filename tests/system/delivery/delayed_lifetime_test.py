@@ -45,7 +45,8 @@ class Delayed(harness.Case):
 
     def await_end(self, queue):
         def names():
-            return {name for m in self.cluster.json('mailbox list')['mailboxes'] for name in (m['name'], m['declared_name'])}
+            mailboxes = self.cluster.json('mailbox list')['mailboxes']
+            return {name for m in mailboxes for name in (m['name'], m['declared_name'])}
         until(lambda: queue not in names(), f'the end of {queue}')
 
     def test_a_worker_returns_to_its_auto_delete_queue(self):
