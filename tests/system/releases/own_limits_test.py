@@ -20,7 +20,29 @@ QUEUES = {
     'operator': ({}, REJECT),
     'key': ({}, DROP),
     'form': ({}, REJECT),
-    'file': ({}, REJECT)}
+    'file': ({}, REJECT),
+    'library': ({}, REJECT)}
+# Saves each policy again with another priority, and adds one.
+PROGRAM = """
+#include <mailroom.h>
+int main(void) {
+    mr_client *client;
+    const mr_policy_list *list;
+    mr_settings settings;
+    if (mr_client_open(NULL, &client, NULL) || mr_policies(client, 60000, &list, NULL))
+        return 1;
+    for (size_t i = 0; i < list->count; i++) {
+        mr_policy saved = *list->policies[i];
+        saved.priority++;
+        if (mr_policy_set(client, &saved, 60000, NULL))
+            return 2;
+    }
+    mr_settings_init(&settings);
+    settings.max_messages = 10;
+    mr_policy added = {sizeof added, "library", NULL, "^library", &settings, MR_UPDATE_MAX_MESSAGES};
+    return mr_policy_set(client, &added, 60000, NULL);
+}
+"""
 
 
 def declare(cluster, name, arguments=None):
@@ -63,6 +85,10 @@ class Limits(upgrading.Case):
         put(cluster, 'key', pattern='^key', definition={'max-length': 10})
         put(cluster, 'form/settings', pattern='^form', definition={}, settings={'max-messages': '10'})
         cluster.cli('definitions apply -', input='policies: {file: {pattern: ^file, max-bytes: 1KiB}}')
+        program, library = cluster.folder / 'program', earlier.with_new_library()
+        harness.run(['cc', '-I', harness.ROOT / 'client/include', '-o', program, *library['LD_PRELOAD'].split(),
+                     '-xc', '-', '-L', harness.BUILD / 'client/lib', '-lmailroom'], input=PROGRAM)
+        harness.run([program], env={**cluster.environment(), **library})
         cluster.restart()
         expected = {name: overflow for name, (_, overflow) in QUEUES.items()}
         self.assertEqual(overflows(cluster), expected)
