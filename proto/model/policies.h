@@ -80,9 +80,8 @@ struct wrong_argument policy_define(struct policy *p, enum policy_target target,
 void policy_use_late_keys(struct policy *p, unsigned level);
 /* Whether the policy limits queues with mailroom's own settings alone, and names no overflow. */
 bool policy_has_own_limits(const struct policy *p);
-/* Sets `rejects` in a defined policy that replaces `old` (NULL: none) in a cluster of this level. Own limits
- * reject, but stored limits keep their meaning until they change. keys_unseen: the request could not show
- * which of the stored limits are RabbitMQ's keys. */
+/* Own limits reject, but those of `old` (NULL: none) keep their meaning until they change. Call this after
+ * policy_define. keys_unseen: the client was not shown which limits of `old` are RabbitMQ's keys. */
 void policy_decide_rejects(struct policy *p, const struct policy *old, bool keys_unseen, unsigned level);
 /* ERR_INVALID. It does not check the pattern. */
 enum err policy_check(const struct policy *p, struct err_detail *detail);

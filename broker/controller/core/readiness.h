@@ -25,8 +25,7 @@ struct readiness {
 /* ---- readiness.c ---- */
 
 void readiness_tick(struct controller *c);
-/* False: the other voters cannot be a majority, without those whose ports refuse connections. A silent voter
- * may be running behind a broken network. */
+/* Whether the other voters are a majority without those that refuse connections. A silent voter may run. */
 bool readiness_others_may_serve(struct controller *c);
 /* The voters, also while the founder is the only one: no log entry says that. */
 struct replica_set readiness_voters(const struct controller *c);
