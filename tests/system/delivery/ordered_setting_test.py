@@ -120,7 +120,7 @@ class Ways(Case):
                     apply(policies={'@': {'pattern': '^@$', 'ordered-keys': True}})):
             self.refused('ordered-keys.* is fixed when a mailbox is created', way)
         self.refused('see "Repartition a mailbox"', cli('mailbox update @ --ordered-keys'))
-        self.assertEqual(order_of(self.node, self.name), (False, 'round-robin'))
+        self.assertEqual(order_of(self.node, self.name), (False, 'key'))
 
     def test_wrong_values_and_combinations_are_refused(self):
         for arguments, text in (({'x-ordered-keys': 'maybe'}, 'x-ordered-keys.*true or false'),

@@ -132,8 +132,6 @@ class Settings(harness.Case):
         self.assertEqual(self.done('PUT', path, definition={'max-age': '30D'}, settings={}, **policy)['warnings'], [])
 
     def test_definitions_keep_the_settings(self):
-        self.maxDiff = None
-
         def settings(host):
             mailboxes = self.cluster.json('definitions export')['mailboxes']
             prefix = self.cluster.json(f'--vhost {host} mailbox show plain')['name'].removesuffix('plain')
