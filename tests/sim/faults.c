@@ -302,10 +302,21 @@ void faults_drain(struct sim *s, int node, usec_t duration) {
     struct event *e = sim_at(s, at, on_resume);
     e->a = (uint64_t)node;
     e->b = (uint64_t)(at + DRAIN_SLOW_US);
+    s->nodes[node].drained_until = at + DRAIN_SLOW_US;
+}
+
+bool faults_leave_only(const struct sim *s, int node, int also) {
+    for (int other = 0; other < s->nodes_count; other++)
+        if (other != node && other != also && s->now >= s->nodes[other].drained_until)
+            return false;
+    return s->nodes_count > 1;
 }
 
 static void do_drain(struct sim *s) {
     int node = (int)rng_below(&s->rng, (uint64_t)s->nodes_count);
+    for (const struct process *p = s->processes; p < s->processes + s->processes_count; p++)
+        if (p->has_hidden_damage && p->node != node && faults_leave_only(s, p->node, node))
+            return;
     faults_drain(s, node, sim_between(&s->rng, 200 * USEC_MS, s->swarm.outage_max));
 }
 

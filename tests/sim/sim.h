@@ -150,6 +150,7 @@ struct node {
     bool lost;               /* it stays off until node_return */
     bool gone;               /* the same until aftermath_repair */
     usec_t reads_fail_until;
+    usec_t drained_until;    /* at the latest */
     int joins_at;            /* the node that its `join` names */
     bool being_removed;      /* by an operator; false again when it returns as a new node */
     bool left_behind;        /* it was being removed, and unreachable, when a new level was proposed */
