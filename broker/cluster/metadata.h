@@ -47,7 +47,7 @@ struct metadata_mailbox {
     uint64_t id; /* from 1, never reused */
     char name[NAME_BYTES_MAX + 1];
     struct mailbox_settings settings; /* in force; replicas: wanted */
-    uint8_t *declaration; /* model/declaration.h */
+    uint8_t *declaration; /* settings/declaration.h */
     size_t declaration_size;
     uint32_t partitions_count;
     uint64_t *partitions; /* ids by number */

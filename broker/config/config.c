@@ -16,7 +16,7 @@
 #include "base/yaml_hint.h"
 #include "base/yaml_tags.h"
 #include "config/address.h"
-#include "model/settings.h"
+#include "model/settings/settings.h"
 
 enum { CONFIG_ERROR_BYTES_MAX = 320 };
 

@@ -8,7 +8,7 @@
 #define MAILROOM_CLI_NAMES_H
 
 #include "client/json/declared.h"
-#include "model/settings.h"
+#include "model/settings/settings.h"
 
 struct cli;
 

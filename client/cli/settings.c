@@ -6,7 +6,7 @@
 
 #include "base/units.h"
 #include "client/cli/cli.h"
-#include "model/setting_notes.h"
+#include "model/settings/setting_notes.h"
 
 static bool on_option(void *out, const char *text) {
     const struct settings_option *o = out;

@@ -6,7 +6,7 @@
 #include "client/definitions/change_plan.h"
 #include "client/json/declared.h"
 #include "client/json/json.h"
-#include "model/setting_notes.h"
+#include "model/settings/setting_notes.h"
 
 #define TEXT_MISSING "%s: '%s' does not exist; dead letters wait for it"
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-/* The warnings about a request for settings, on every way in: those of model/setting_notes.h, and one about a
- * missing dead-letter target. Both functions return a new array of texts, and may block. */
+/* The warnings about a request for settings, on every way in: those of settings/setting_notes.h, and one
+ * about a missing dead-letter target. Both functions return a new array of texts, and may block. */
 #ifndef MAILROOM_DEFINITIONS_CAUTIONS_H
 #define MAILROOM_DEFINITIONS_CAUTIONS_H
 

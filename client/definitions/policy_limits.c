@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "model/removal.h"
-#include "model/setting_notes.h"
+#include "model/settings/setting_notes.h"
 
 enum limit { LIMIT_AGE, LIMIT_HISTORY, LIMIT_BYTES, LIMITS };
 

@@ -10,10 +10,10 @@
 #include "client/definitions/change_plan.h"
 #include "client/json/declared.h"
 #include "client/json/json.h"
-#include "model/dead_letter_causes.h"
 #include "model/dead_letter_key.h"
 #include "model/forecast.h"
 #include "model/removal.h"
+#include "model/settings/dead_letter_causes.h"
 
 enum { LOOKUPS_MAX = 4 };   /* then all mailboxes are listed, which does not wait for leaders */
 enum { ASKED_SINGLY = 64 }; /* then the statistics tell which mailboxes need no question */

@@ -4,7 +4,7 @@
 #define MAILROOM_DEFINITIONS_VALUES_H
 
 #include "base/now.h"
-#include "model/setting_words.h"
+#include "model/settings/setting_words.h"
 
 /* Microseconds since 1970 for a time, "now", or a duration, which means that long ago. */
 bool moment_parse(const char *text, int64_t *us);

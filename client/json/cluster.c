@@ -2,7 +2,7 @@
 #include <string.h>
 
 #include "client/json/json.h"
-#include "model/settings.h"
+#include "model/settings/settings.h"
 
 static json_t *node_json(const mr_node_info *n) {
     json_t *processes = json_array();

@@ -5,8 +5,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "model/dead_letter_causes.h"
 #include "model/dead_letter_key.h"
+#include "model/settings/dead_letter_causes.h"
 
 const struct setting *argument_setting(const struct row *row) {
     static const struct setting none;

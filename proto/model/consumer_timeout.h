@@ -4,7 +4,7 @@
 #ifndef MAILROOM_MODEL_CONSUMER_TIMEOUT_H
 #define MAILROOM_MODEL_CONSUMER_TIMEOUT_H
 
-#include "model/settings.h"
+#include "model/settings/settings.h"
 
 /* Replaces the default ack timeout of an AMQP queue, unless `timeout` is 0. */
 static inline void consumer_timeout_apply(usec_t timeout, struct mailbox_settings *s) {

@@ -22,7 +22,7 @@
 #include "base/codec.h"
 #include "base/err.h"
 #include "model/arguments.h"
-#include "model/settings.h"
+#include "model/settings/settings.h"
 
 enum {
     EXCHANGES_ITEMS_MAX = 300000,        /* exchanges and bindings together */

@@ -6,9 +6,9 @@
 #ifndef MAILROOM_MODEL_POLICIES_H
 #define MAILROOM_MODEL_POLICIES_H
 
-#include "model/declaration.h"
 #include "model/queue_names.h"
 #include "model/removal.h"
+#include "model/settings/declaration.h"
 
 enum { POLICY_PATTERN_BYTES_MAX = 2048, POLICY_LIMITS = SETTINGS_MAX_MESSAGES | SETTINGS_MAX_BYTES };
 #define POLICY_FIELDS settings_fields_at(UINT32_MAX)

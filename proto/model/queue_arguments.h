@@ -8,7 +8,7 @@
 
 #include "model/arguments.h"
 #include "model/queue_names.h"
-#include "model/settings_request.h"
+#include "model/settings/settings_request.h"
 
 #define ARGUMENT_TEXT_EXPECTED "a string of at most 255 bytes"
 #define ARGUMENT_DISPATCH      "x-dispatch"

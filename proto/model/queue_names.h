@@ -13,7 +13,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-#include "model/settings.h"
+#include "model/settings/settings.h"
 
 enum {
     ROUTE_NAME_BYTES = 256, /* these three include the NUL */

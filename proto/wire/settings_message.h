@@ -3,7 +3,7 @@
 #ifndef MAILROOM_WIRE_SETTINGS_MESSAGE_H
 #define MAILROOM_WIRE_SETTINGS_MESSAGE_H
 
-#include "model/settings_request.h"
+#include "model/settings/settings_request.h"
 #include "wire/frames.h"
 
 /* False: a value is out of range. */

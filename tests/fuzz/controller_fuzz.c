@@ -4,7 +4,7 @@
 #include "controller/controller.h"
 
 #include "base/codec.h"
-#include "model/settings.h"
+#include "model/settings/settings.h"
 #include "role.h"
 #include "supervisor/node.h"
 

@@ -5,7 +5,7 @@
 
 #include "base/body.h"
 #include "base/codec.h"
-#include "model/settings.h"
+#include "model/settings/settings.h"
 #include "proto/batch.h"
 #include "role.h"
 

@@ -6,7 +6,7 @@
 #include "base/check.h"
 #include "base/units.h"
 #include "fuzz.h"
-#include "model/setting_words.h"
+#include "model/settings/setting_words.h"
 
 static void check_option(const struct setting *row, const char *text) {
     struct mailbox_settings s = {0}, again = {0};

@@ -20,7 +20,7 @@
 #include "client/json/json.h"
 #include "client/lib/admin/admin.h"
 #include "client/lib/proxy/proxy.h"
-#include "model/settings.h"
+#include "model/settings/settings.h"
 #include "supervisor/child.h"
 
 struct api_terms {

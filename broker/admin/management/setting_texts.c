@@ -9,7 +9,7 @@
 #include "client/lib/admin/admin.h"
 #include "model/policies.h"
 #include "model/queue_arguments.h"
-#include "model/setting_notes.h"
+#include "model/settings/setting_notes.h"
 
 enum { HELP_BYTES = 512, WARNINGS_MAX = 20 };
 

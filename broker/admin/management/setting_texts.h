@@ -7,7 +7,7 @@
 #include <jansson.h>
 
 #include "model/arguments.h"
-#include "model/settings.h"
+#include "model/settings/settings.h"
 
 enum { SETTING_LABEL_BYTES = 32 };
 

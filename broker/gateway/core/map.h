@@ -24,9 +24,9 @@
 #include <uthash.h>
 
 #include "config/config.h"
-#include "model/declaration.h"
+#include "model/settings/declaration.h"
 #include "base/err.h"
-#include "model/settings.h"
+#include "model/settings/settings.h"
 #include "base/units.h"
 
 /* Shorter measured waits are ignored; the load that the leader reports is enough. */
@@ -67,7 +67,7 @@ struct map_mailbox {
     uint64_t id;
     char name[NAME_BYTES_MAX + 1];
     struct mailbox_settings settings;
-    uint8_t *declaration; /* model/declaration.h */
+    uint8_t *declaration; /* settings/declaration.h */
     size_t declaration_size;
     size_t partition_count;
     struct map_partition **partitions; /* by number; NULL: not in the map yet */

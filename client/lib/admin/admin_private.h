@@ -14,7 +14,7 @@
 int info_read(Mr__Request__WhatCase what_case, Mr__Response *response, void *out, mr_error *error);
 
 /* declared.c: converts a reply about a mailbox, which `info` must own. `declaration` is as in
- * model/declaration.h. Never returns NULL. */
+ * settings/declaration.h. Never returns NULL. */
 const mr_declared *declared_read(struct info *info, const Mr__Settings *settings,
                                  ProtobufCBinaryData declaration, const mr_settings **in_force);
 const mr_settings *info_settings(struct info *info, const struct mailbox_settings *settings);

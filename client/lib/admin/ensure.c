@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * Creates a mailbox if it is missing. One that exists changes only as model/redeclare.h says. The lookup comes
+ * Creates a mailbox if it is missing. One that exists changes only as settings/redeclare.h says. The lookup comes
  * first, so that a user without the right to manage can start too. Of several creations at once, the cluster
  * applies one.
  *
@@ -8,8 +8,8 @@
  */
 #include "base/minmax.h"
 #include "client/lib/admin/admin_private.h"
-#include "model/mismatch.h"
-#include "model/redeclare.h"
+#include "model/settings/mismatch.h"
+#include "model/settings/redeclare.h"
 
 enum { ATTEMPTS = 16 }; /* a third one is needed only if others keep creating and deleting the mailbox */
 

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-/* Ensures, updates and reads settings by name. These calls know each row of model/settings_table.h. */
+/* Ensures, updates and reads settings by name. These calls know each row of settings/settings_table.h. */
 #include <string.h>
 
 #include "client/lib/admin/admin_private.h"
-#include "model/setting_words.h"
+#include "model/settings/setting_words.h"
 
 _Static_assert(MR_SETTING_BYTES >= (int)OPTION_TEXT_BYTES, "programs rely on this size");
 

@@ -18,7 +18,7 @@
 
 #include "base/xalloc.h"
 #include "client/lib/consume/consume_private.h"
-#include "model/settings.h"
+#include "model/settings/settings.h"
 
 #define WATCH_USEC (500 * USEC_MS)
 #define GRACE_USEC (1 * USEC_S) /* the cluster waits this long for a consumer whose connection has ended */

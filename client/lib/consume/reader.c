@@ -4,7 +4,7 @@
 #include <inttypes.h>
 
 #include "base/xalloc.h"
-#include "model/settings.h"
+#include "model/settings/settings.h"
 #include "proto/batch_parts.h"
 
 struct reader {

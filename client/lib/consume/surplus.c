@@ -15,7 +15,7 @@
  */
 #include "base/xalloc.h"
 #include "client/lib/consume/consume_private.h"
-#include "model/settings.h"
+#include "model/settings/settings.h"
 
 #define ABOVE_CREDIT_USEC (100 * USEC_MS)
 #define RESUMING_USEC     (1 * USEC_S) /* at most: a partition without a leader must not stop the others */

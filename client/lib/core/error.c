@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "client/lib/core/core.h"
-#include "model/settings.h"
+#include "model/settings/settings.h"
 
 const char *mr_version(void) {
     return MR_VERSION;

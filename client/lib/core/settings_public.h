@@ -4,7 +4,7 @@
 #define MAILROOM_CLIENT_SETTINGS_PUBLIC_H
 
 #include "client/include/mailroom.h"
-#include "model/settings.h"
+#include "model/settings/settings.h"
 
 /* Where mr_settings keeps a setting. The size is 0 for a setting without a member. */
 static inline struct setting_place setting_public(const struct setting *row) {

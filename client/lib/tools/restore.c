@@ -12,7 +12,7 @@
 #include "client/lib/admin/admin.h"
 #include "client/lib/publish/publish.h"
 #include "client/lib/session/session.h"
-#include "model/settings.h"
+#include "model/settings/settings.h"
 #include "proto/batch_parts.h"
 
 #define RESTORE_BATCH_BYTES (128 * KIB) /* every gateway accepts that */

@@ -6,7 +6,7 @@
 #include "base/err.h"
 #include "client/include/mailroom.h"
 #include "mailbox/mailbox.h"
-#include "model/settings.h"
+#include "model/settings/settings.h"
 #include "proto/batch.h"
 #include "wire/frames.h"
 

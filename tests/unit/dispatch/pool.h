@@ -7,7 +7,7 @@
 
 #include "base/rng.h"
 #include "base/units.h"
-#include "model/settings.h"
+#include "model/settings/settings.h"
 
 enum { WORKERS_MAX = 200, THREADS_MAX = 8, JOBS_MAX = 3000, GATEWAYS_MAX = 3, PARTITIONS_MAX = 12 };
 enum { PREFETCH_AMPLE = 256, FIRST_JOB_US = 2000000 };

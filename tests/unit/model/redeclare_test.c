@@ -3,8 +3,8 @@
 #include <criterion/criterion.h>
 #include <string.h>
 
-#include "model/redeclare.h"
-#include "model/setting_words.h"
+#include "model/settings/redeclare.h"
+#include "model/settings/setting_words.h"
 
 /* `words` is a list such as "ttl=1h partitions=2". */
 static struct settings_request request(const char *words) {

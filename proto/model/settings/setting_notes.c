@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "model/setting_notes.h"
+#include "model/settings/setting_notes.h"
 
 #include <stdio.h>
 #include <string.h>
 
-#include "model/dead_letter_causes.h"
 #include "model/policies.h"
-#include "model/setting_words.h"
+#include "model/settings/dead_letter_causes.h"
+#include "model/settings/setting_words.h"
 
 enum {
     FIELDS_ROUTE = SETTINGS_DEAD_LETTER | SETTINGS_DEAD_LETTER_EXCHANGE | SETTINGS_DEAD_LETTER_ON,

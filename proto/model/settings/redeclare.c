@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "model/redeclare.h"
+#include "model/settings/redeclare.h"
 
 #include "model/policies.h"
 

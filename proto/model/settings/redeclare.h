@@ -8,7 +8,7 @@
 #ifndef MAILROOM_MODEL_REDECLARE_H
 #define MAILROOM_MODEL_REDECLARE_H
 
-#include "model/declaration.h"
+#include "model/settings/declaration.h"
 
 enum redeclarer { BY_CREATE, BY_ENSURE, BY_AMQP, BY_APPLY, REDECLARERS };
 

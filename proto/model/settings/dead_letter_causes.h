@@ -3,8 +3,8 @@
 #ifndef MAILROOM_MODEL_DEAD_LETTER_CAUSES_H
 #define MAILROOM_MODEL_DEAD_LETTER_CAUSES_H
 
-#include "model/declaration.h"
 #include "model/removal.h"
+#include "model/settings/declaration.h"
 
 /* The target of an AMQP queue gets these, whether an argument, a policy or a form names the target. */
 enum { CAUSES_OF_QUEUES = DEAD_LETTER_ON_EXPIRED | DEAD_LETTER_ON_OVERFLOW };

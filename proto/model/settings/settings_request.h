@@ -9,7 +9,7 @@
 #ifndef MAILROOM_MODEL_SETTINGS_REQUEST_H
 #define MAILROOM_MODEL_SETTINGS_REQUEST_H
 
-#include "model/settings.h"
+#include "model/settings/settings.h"
 
 struct settings_request {
     struct mailbox_settings values;

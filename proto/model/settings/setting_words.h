@@ -3,7 +3,7 @@
 #ifndef MAILROOM_MODEL_SETTING_WORDS_H
 #define MAILROOM_MODEL_SETTING_WORDS_H
 
-#include "model/settings.h"
+#include "model/settings/settings.h"
 
 /* One setting as people type it, and back. False: invalid, see setting_expected(). */
 bool setting_parse(const struct setting *row, const char *text, struct mailbox_settings *s);

@@ -7,7 +7,7 @@
 #define MAILROOM_MODEL_DECLARATION_H
 
 #include "model/queue_arguments.h"
-#include "model/settings_request.h"
+#include "model/settings/settings_request.h"
 
 enum { DECLARATION_TEXT_BYTES_MAX = 1024, POLICY_NAME_BYTES_MAX = 255 };
 

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "model/mismatch.h"
+#include "model/settings/mismatch.h"
 
 #include <stdio.h>
 #include <string.h>
 
 #include "base/check.h"
-#include "model/setting_words.h"
+#include "model/settings/setting_words.h"
 
 struct ignored {
     const struct setting *options[SETTINGS_COUNT]; /* the first row of each */

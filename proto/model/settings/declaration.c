@@ -4,7 +4,7 @@
  * ignored settings, typed arguments with their choices, varint named. Libraries of earlier releases read
  * this record too: they ignore unknown parts, so a new part goes last.
  */
-#include "model/declaration.h"
+#include "model/settings/declaration.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "model/settings_request.h"
+#include "model/settings/settings_request.h"
 
-#include "model/setting_words.h"
+#include "model/settings/setting_words.h"
 
 void request_init(struct settings_request *r) {
     *r = (struct settings_request){0};

@@ -3,7 +3,7 @@
 #ifndef MAILROOM_MODEL_MISMATCH_H
 #define MAILROOM_MODEL_MISMATCH_H
 
-#include "model/settings.h"
+#include "model/settings/settings.h"
 
 enum { MISMATCH_TEXT_BYTES_MIN = 48 };
 
