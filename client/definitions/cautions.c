@@ -58,7 +58,7 @@ json_t *cautions_of_price(struct price *price, bool has_names) {
     const struct change_plan *plan = price_plan(price);
     for (const struct change_plan_mailbox *m = plan->mailboxes; m; m = m->hh.next) {
         struct mailbox_settings in_force;
-        if (!m->planned || (m->info && !m->planned->asked))
+        if (!m->planned || !(m->info ? m->planned->asked : m->planned->named))
             continue;
         if (!price_settings(price, m->name, &in_force, &(mr_error){0}))
             continue;
