@@ -7,7 +7,7 @@ import harness
 
 # option: its value, and how the refusal shows the default
 SETTINGS = {
-    'partitions': ('3', '1'), 'replicas': ('2', '3'), 'durability': ('none', 'synced'), 'route': ('key', 'round-robin'),
+    'partitions': ('3', '1'), 'replicas': ('2', '3'), 'durability': ('none', 'synced'), 'route': ('round-robin', 'key'),
     'dispatch': ('exclusive', 'round-robin'), 'overflow': ('drop-oldest', 'reject'), 'no-default': ('', 'false'),
     'max-messages': ('5', '0'), 'max-bytes': ('1MiB', '0'), 'ttl': ('1h', '0s'), 'max-deliveries': ('4', '0'),
     'dead-letter': ('dead', 'none'), 'ack-timeout': ('5m', '30s'), 'retain': ('1GiB', '0s'), 'priorities': ('4', '0'),
