@@ -115,49 +115,40 @@ static struct argument alternate_argument(const char *stored, char declared[ROUT
     return stored[0] ? text_argument(declared) : (struct argument){0};
 }
 
-/* An operator's exchange need only route as the program asks. It may have an alternate that the program does
- * not know. */
-static bool agrees(struct declarer *d, const struct exchange_request *x, const struct exchange *has) {
-    const struct exchange_change *o = x->creation;
-    bool strict = has->declared.by_program;
-    char names[2][ROUTE_NAME_BYTES];
-    const struct {
-        const char *what;
-        bool differs;
-        struct argument received, current;
-    } rows[] = {
-        {"type", has->delayed != o->delayed || (!o->delayed && has->type != o->type),
-         text_argument(o->delayed ? EXCHANGE_DELAYED : exchange_types[o->type]),
-         text_argument(has->delayed ? EXCHANGE_DELAYED : exchange_types[has->type])},
-        {EXCHANGE_DELAYED_TYPE, has->type != o->type, text_argument(exchange_types[o->type]),
-         text_argument(exchange_types[has->type])},
-        {"durable", strict && has->declared.transient != o->declared.transient,
-         flag_argument(!o->declared.transient), flag_argument(!has->declared.transient)},
-        {"auto_delete", strict && has->auto_delete != o->auto_delete, flag_argument(o->auto_delete),
-         flag_argument(has->auto_delete)},
-        {"internal", has->internal != o->internal, flag_argument(o->internal), flag_argument(has->internal)},
-        {EXCHANGE_ALTERNATE,
-         (strict || o->alternate[0]) && strcmp(o->alternate, exchange_own_alternate(has)) != 0,
-         alternate_argument(o->alternate, names[0]),
-         alternate_argument(exchange_own_alternate(has), names[1])}};
-    for (size_t i = 0; i < sizeof rows / sizeof *rows; i++)
-        if (rows[i].differs)
-            return declare_inequivalent(d, "exchange", x->exchange.declared, rows[i].what, &rows[i].received,
-                                        &rows[i].current);
-    return true;
+static const char *type_word(bool delayed, enum exchange_type type) {
+    return delayed ? EXCHANGE_DELAYED : exchange_types[type];
 }
 
-/* After the creation, which accepts another auto_delete or durable. The table may lack a built-in exchange,
- * or one that has just been deleted. */
+/* Puts a difference into RabbitMQ's words, in which "delayed" is a type. */
+static bool agrees(struct declarer *d, const struct exchange_request *x, const struct exchange *has) {
+    const struct exchange_change *o = x->creation;
+    struct exchange_difference other = exchange_difference(has, o);
+    char names[2][ROUTE_NAME_BYTES];
+    if (!other.name)
+        return true;
+    if (has->delayed != o->delayed)
+        other = (struct exchange_difference){"type", type_word(has->delayed, has->type),
+                                             type_word(o->delayed, o->type)};
+    else if (o->delayed && has->type != o->type)
+        other.name = EXCHANGE_DELAYED_TYPE;
+    struct argument received = text_argument(other.requested), current = text_argument(other.current);
+    if (strcmp(other.name, "alternate") == 0) {
+        if (!has->declared.by_program && !o->alternate[0])
+            return true; /* an operator's exchange may have an alternate that the program does not know */
+        other.name = EXCHANGE_ALTERNATE;
+        received = alternate_argument(other.requested, names[0]);
+        current = alternate_argument(other.current, names[1]);
+    }
+    return declare_inequivalent(d, "exchange", x->exchange.declared, other.name, &received, &current);
+}
+
+/* After the cluster has refused the creation. That error stays if the exchange has just been deleted. */
 static bool compare(struct declarer *d, const struct exchange_request *x) {
     struct exchanges table = {0};
-    struct exchange built_in = {0};
     const mr_error cause = d->error;
     if (internal_exchanges(d->client, x->creation, MR_TIMEOUT_DEFAULT, &table, &d->error) != MR_OK)
         return false;
     const struct exchange *has = exchanges_find(&table, x->exchange.stored);
-    if (!has && exchange_is_predeclared(x->exchange.stored, &built_in.type))
-        has = &built_in;
     if (has)
         agrees(d, x, has);
     else
@@ -188,10 +179,13 @@ bool declare_exchange(struct declarer *d, struct exchange_request *x) {
     if (is_reserved(&x->exchange) && !exists(d, &x->exchange))
         return d->code && declare_fail(d, AMQP_ACCESS_REFUSED,
                                        "exchange name '%s' contains reserved prefix 'amq.*'", name);
+    struct exchange built_in = {0};
+    if (exchange_is_predeclared(x->exchange.stored, &built_in.type) && !agrees(d, x, &built_in))
+        return false;
     int code = internal_exchange_change(d->client, x->creation, MR_TIMEOUT_DEFAULT, &d->error);
     if (code == MR_OK)
         unbound_declared(d->unbound, x->creation);
-    return (code == MR_EEXISTS || code == MR_OK) && compare(d, x);
+    return code == MR_EEXISTS ? compare(d, x) : code == MR_OK;
 }
 
 bool delete_exchange(struct declarer *d, struct exchange_request *x) {

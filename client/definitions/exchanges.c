@@ -169,6 +169,7 @@ static void entry_read(struct document *d, json_t *entry, const struct exchange 
         c->declared.arguments.size = 0;
     c->declared.by_program = document_flag(d, entry, "by-program", false);
     c->declared.recorded |= c->declared.name || c->declared.by_program || document_get(entry, "durable");
+    c->declared.by_program &= !found; /* or the file would be compared as a program's declaration */
 }
 
 static void warn_if_kept(struct apply *a, const struct exchange *has, const struct exchange_change *c) {

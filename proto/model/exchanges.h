@@ -190,6 +190,13 @@ enum err exchanges_change(struct exchanges *x, const struct exchange_change *c, 
 /* The same with the limits of a cluster at that release level. */
 enum err exchanges_change_at(struct exchanges *x, const struct exchange_change *c, unsigned level,
                              struct err_detail *detail);
+/* The first property in which a creation contradicts an exchange. The alternate comes last. Only between two
+ * declarations of programs do `durable` and `auto_delete` count. */
+struct exchange_difference {
+    const char *name; /* NULL: none */
+    const char *current, *requested;
+};
+struct exchange_difference exchange_difference(const struct exchange *has, const struct exchange_change *c);
 /* True: the change adds an exchange or a binding. */
 bool exchanges_would_grow(const struct exchanges *x, const struct exchange_change *c);
 /* True: the change creates or binds what exists, and would leave the table as it is. *result is then what

@@ -283,6 +283,19 @@ class Programs(Protocols):
         self.api('PUT', 'vhosts/shop', default_queue_type='classic')
         self.assertEqual(channel.queue_declare('a@b', **declaration).method.queue, 'a@b')
 
+    def test_a_file_with_another_durable_for_an_exchange_of_a_program(self):
+        self.declare('exchanges', type='topic')
+        file = self.cluster.folder / 'transient.json'
+        file.write_text(json.dumps({'exchanges': {self.name: {'type': 'topic', 'durable': False, 'by-program': True}}}))
+        done = self.do(f'definitions apply {file}')
+        self.assertIn('keeps its own value of durable', done.stdout + done.stderr)
+        self.assertEqual(self.declare('exchanges', type='topic', durable=False), REFUSED)
+
+    def test_a_built_in_exchange_has_no_alternate(self):
+        self.name = 'amq.fanout'
+        self.assertEqual(self.declare('exchanges', type='fanout'), EXCHANGE_ACCEPTED)
+        self.assertEqual(self.declare('exchanges', type='fanout', arguments={'alternate-exchange': 'rest'}), REFUSED)
+
     def test_an_exchange_under_a_policy(self):
         self.declare('exchanges', type='topic')
         self.do('policy set rest ^@$ --apply-to exchanges --alternate amq.fanout')

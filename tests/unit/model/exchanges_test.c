@@ -80,6 +80,28 @@ Test(exchanges, predeclared_exchanges_always_exist) {
     exchanges_free(&x);
 }
 
+/* A gateway answers a repeated declaration from its own table, so that answer must be the whole comparison. */
+Test(exchanges, only_two_programs_must_agree_in_durable_and_auto_delete) {
+    for (int programs = 0; programs < 4; programs++) {
+        struct exchanges x = {0};
+        struct exchange_change first = {.action = EXCHANGE_CREATE, .exchange = "events"};
+        first.declared = (struct as_declared){.recorded = true, .by_program = programs & 1};
+        cr_assert_eq(exchanges_change(&x, &first, NULL), ERR_OK);
+        for (int flags = 0; flags < 4; flags++) {
+            struct exchange_change again = first;
+            struct err_detail answer;
+            again.declared.by_program = programs & 2;
+            again.declared.transient = flags & 1;
+            again.auto_delete = flags & 2;
+            enum err expected = programs == 3 && flags ? ERR_EXISTS : ERR_OK;
+            cr_expect(exchanges_have(&x, &again, &answer));
+            cr_expect_eq(answer.code, expected);
+            cr_expect_eq(exchanges_change(&x, &again, NULL), expected);
+        }
+        exchanges_free(&x);
+    }
+}
+
 Test(exchanges, an_exchange_with_auto_delete_is_deleted_with_its_last_binding) {
     struct exchanges x = {0};
     struct exchange_change c = {.exchange = "short", .auto_delete = true};
