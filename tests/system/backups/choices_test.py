@@ -75,6 +75,13 @@ class Choices(harness.Case):
             self.assertEqual(listed[name], expected[name])
         self.assertEqual([listed[name]['route'] for name in ('keyed', 'spread')], ['key', 'round-robin'])
 
+    def test_a_file_turns_off_the_retention_of_a_policy_once(self):
+        cluster, text = self.start(1), '{"mailboxes": {"q": {"retain": "0s"}}}'
+        cluster.cli('policy set all . --retain 1h')
+        cluster.cli('mailbox create q')
+        self.assertTrue(changes(cluster, text))
+        self.assertEqual((cluster.json('mailbox show q')['retain_ms'], changes(cluster, text)), (0, []))
+
     def test_of_the_last_release(self):
         earlier.LAST.build()
         source, self.command_line = self.start(1, program=earlier.LAST.mailroomd), earlier.LAST.mailroom
