@@ -56,14 +56,16 @@ static int compare(mr_client *c, const mr_resolved *found, const struct settings
     if (code != MR_OK)
         return code;
     uint64_t ignored = redeclare_rows(&r, REDECLARE_REPORT);
-    const struct settings_request update = {wanted->values, redeclare_rows(&r, REDECLARE_UPDATE)};
+    uint64_t added = redeclare_rows(&r, REDECLARE_UPDATE);
+    /* The target stays unnamed, so that a program which creates the mailbox without it still starts. */
+    const struct settings_request update = {wanted->values, .cleared = settings_fields_of(added)};
     mr_error why;
-    if (info_response(found)->resolved->denies_target)
+    if (!info_response(found)->resolved->allows_target)
         code = MR_EDENIED;
-    else if (update.named)
+    else if (added)
         code = internal_mailbox_update(c, found->mailbox, &update, left_ms(deadline), &why);
     if (code == MR_EDENIED || code == MR_EINVALID) /* the program can still use the mailbox */
-        ignored |= update.named;
+        ignored |= added;
     else if (code != MR_OK)
         return error_set(error, code, "%s", why.text);
     notice_ignored(c, found->mailbox, &wanted->values, ignored);

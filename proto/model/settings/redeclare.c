@@ -98,6 +98,7 @@ static bool is_open_target(const struct setting *row, const struct redeclaration
     if (!(row->update & fields) || !dead_letters_wanted(&r->asked->values))
         return false;
     uint32_t taken = decided_fields(d) | settings_fields_of(declaration_named(d));
+    taken |= settings_changed_fields(&d->own);
     return !(taken & (SETTINGS_TARGETS | row->update));
 }
 

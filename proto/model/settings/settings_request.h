@@ -14,7 +14,9 @@
 struct settings_request {
     struct mailbox_settings values;
     uint64_t named;   /* setting_bit of each row */
-    uint32_t cleared; /* enum settings_field: an update sets these too, but leaves the choice to policies */
+    /* enum settings_field: an update sets these too, but names no choice. A default's value leaves the setting
+     * to policies. Another value does not count as an operator's change. */
+    uint32_t cleared;
 };
 
 static inline bool request_names(const struct settings_request *r, const struct setting *row) {

@@ -65,6 +65,8 @@ class OneRelease(Ensuring):
         for _ in range(2):
             self.assertEqual(self.ensure(f'dead-letter {self.name}.failed dead-letter-on expired'), '')
         self.expect_no_alert()
+        self.do('mailbox create @')
+        self.assertEqual(self.ensure('dead-letter corrected'), 'dead-letter corrected')
         self.do('consume @ --count 1 --exec "exit 65"')
         self.assertEqual(harness.bodies(self.cluster.consume(f'{self.name}.failed', 1)), ['job'])
         self.do("mailbox create @.none --dead-letter ''", 'mailbox create @.other --dead-letter other',

@@ -60,6 +60,18 @@ class Defaults(upgrading.Case):
                          ['reject', 'reject', 'drop-oldest'])
         self.assertEqual(self.setting('switched', 'dispatch'), 'least-loaded')
 
+    def test_ensure_adds_a_target_after_the_trial_and_the_creator_still_starts(self):
+        def ensure():
+            return harness.run([self.by_name, 'ensure', 'jobs', 'dead-letter', 'failed'],
+                               env=self.cluster.environment() | earlier.with_new_library()).stderr
+        self.old_cli('mailbox create jobs')
+        switch(self.cluster['n1'], 'next')
+        self.assertIn('not in force: dead-letter failed', ensure())
+        self.old_cli('mailbox create jobs')
+        finish(self.cluster)
+        self.assertEqual((ensure(), self.setting('jobs', 'dead_letter')), ('', 'failed'))
+        self.old_cli('mailbox create jobs')
+
     def test_a_setting_that_was_set_to_zero_stays_with_its_policy(self):
         self.do('policy set all . --dedup-window 1m', 'mailbox create q --dedup-window 5s',
                 'mailbox update q --dedup-window 0s')
