@@ -457,9 +457,11 @@ bool conversion_head(const mr_message *m, int64_t wall, bool of_stream, const ch
     if (p) {
         properties_alias_reply_to(p, &pool);
         write_head(&converted, m, p, &pool);
-        outgoing_head_from(converted.data, converted.size, m, wall, of_stream, queue, head);
+        outgoing_head(converted.data, converted.size, m, wall, of_stream, queue, head);
     } else {
-        outgoing_head(m, wall, of_stream, queue, head);
+        size_t size = 0;
+        const uint8_t *stored = mr_message_header_get(m, MESSAGE_AMQP_HEADER, &size);
+        outgoing_head(stored, size, m, wall, of_stream, queue, head);
     }
     encoder_free(&converted);
     empty_amqp_pool(&pool);

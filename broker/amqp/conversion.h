@@ -28,7 +28,7 @@ amqp_basic_properties_t *conversion_to_091(const mr_message *m, size_t header_by
 /* Appends the contents of the payload's data sections. */
 void conversion_join_body(const mr_message *m, struct encoder *out);
 
-/* outgoing_head, but for a message of AMQP 0-9-1 by conversion. True: it was such a message. */
+/* Calls outgoing_head for a message of any protocol. True: it is of AMQP 0-9-1, and was converted. */
 bool conversion_head(const mr_message *m, int64_t wall, bool of_stream, const char *queue,
                      struct encoder *head);
 

@@ -612,14 +612,8 @@ const uint8_t *message_stored_head(const mr_message *m, size_t *size) {
     return head && is_message(head, *size, payload, payload_size, &unused) ? head : NULL;
 }
 
-void outgoing_head(const mr_message *m, int64_t wall, bool of_stream, const char *queue, struct encoder *e) {
-    size_t size = 0;
-    const uint8_t *head = mr_message_header_get(m, MESSAGE_AMQP_HEADER, &size);
-    outgoing_head_from(head, size, m, wall, of_stream, queue, e);
-}
-
-void outgoing_head_from(const uint8_t *head, size_t size, const mr_message *m, int64_t wall, bool of_stream,
-                        const char *queue, struct encoder *e) {
+void outgoing_head(const uint8_t *head, size_t size, const mr_message *m, int64_t wall, bool of_stream,
+                   const char *queue, struct encoder *e) {
     size_t payload_size;
     struct stored s;
     const void *payload = mr_message_payload(m, &payload_size);

@@ -85,10 +85,9 @@ void incoming_free(struct incoming *in);
 
 /* Write everything before the payload into `head`, whose old contents are lost. `wall`: the time now.
  * A message `of_stream` gets its offset as an annotation, and its ttl does not run.
- * `queue` is the routing key of a message that has passed no exchange; NULL: such a message gets none. */
-void outgoing_head(const mr_message *m, int64_t wall, bool of_stream, const char *queue, struct encoder *head);
-/* The same with other bytes in place of the header "amqp". */
-void outgoing_head_from(const uint8_t *published, size_t size, const mr_message *m, int64_t wall, bool of_stream,
-                        const char *queue, struct encoder *head);
+ * `queue` is the routing key of a message that has passed no exchange; NULL: such a message gets none.
+ * `published` is the header "amqp", or a converted head; it may be NULL. */
+void outgoing_head(const uint8_t *published, size_t size, const mr_message *m, int64_t wall, bool of_stream,
+                   const char *queue, struct encoder *head);
 
 #endif

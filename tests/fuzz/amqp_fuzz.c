@@ -83,7 +83,7 @@ static void check_message(const uint8_t *data, size_t size) {
         return;
     deliver(&d, &in.publication, 2);
     check_converted_content(&d.message);
-    outgoing_head(&d.message, 0, size % 2, "orders", &head);
+    conversion_head(&d.message, 0, size % 2, "orders", &head);
     encoder_free(&head);
     batch_builder_free(&d.batch);
 }
@@ -96,7 +96,7 @@ static void check_annotations(const uint8_t *data, size_t size) {
     struct encoder out = {0};
     struct content c;
     deliver(&d, &(mr_publication){.headers = &header, .headers_count = 1}, 1);
-    outgoing_head(&d.message, 0, size % 2, "orders", &out);
+    conversion_head(&d.message, 0, size % 2, "orders", &out);
     EXPECT(!incoming_parse(&in, out.data, out.size));
     recycle_amqp_pool(&pool);
     content_of(&d.message, &reader, &pool, &out, &c);
@@ -122,7 +122,7 @@ static void check_content(const uint8_t *properties, size_t size) {
     reader.of_stream = true;
     content_of(&d.message, &reader, &pool, &scratch, &c);
     EXPECT(size > FRAME_MAX - 64 || memmem(c.properties, c.size, STREAM_OFFSET, strlen(STREAM_OFFSET)));
-    outgoing_head(&d.message, 0, false, "orders", &scratch);
+    outgoing_head(NULL, 0, &d.message, 0, false, "orders", &scratch);
     check_converted_head(&d.message);
     d.run.attempt = 2; /* the properties are written anew */
     content_of(&d.message, &reader, &pool, &scratch, &c);

@@ -3,6 +3,7 @@
 #include <criterion/criterion.h>
 #include <string.h>
 
+#include "amqp/conversion.h"
 #include "amqp/message.h"
 #include "amqp/v10/terminus.h"
 #include "amqp/value.h"
@@ -25,7 +26,7 @@ static void expect_bytes(const mr_publication *p, uint32_t attempt, const char *
     size_t payload_size;
     deliver(&d, p, attempt);
     const void *payload = mr_message_payload(&d.message, &payload_size);
-    outgoing_head(&d.message, 0, false, NULL, &head);
+    conversion_head(&d.message, 0, false, NULL, &head);
     encode_raw(&head, payload, payload_size);
     cr_assert_eq(head.size, size);
     cr_assert(size == 0 || memcmp(head.data, expected, size) == 0);
