@@ -27,23 +27,6 @@ struct wrong_argument arguments_settings(struct queue_declaration q, const char 
 const char *arguments_mismatch(const struct mailbox_settings *declared,
                                const struct mailbox_settings *existing);
 
-/* How a declaration relates to an existing queue. */
-struct comparison {
-    /* A flag or argument that would be ignored. NULL: the declaration agrees with the queue's own settings,
-     * or with the declaration that created the queue. */
-    const char *differs;
-    /* A flag or argument that contradicts the declaration that created the queue. NULL also if no such
-     * declaration is recorded, or if only an operator's changes differ. */
-    const char *refused;
-    bool other_settings; /* than the queue has now */
-    bool other_record;   /* the queue is known to have been created with other settings */
-    bool same_record;    /* the queue is known to have been created with these */
-};
-
-/* wanted: the settings for `arguments`. */
-struct comparison arguments_compare(const char *prefix, struct arguments arguments,
-                                    const struct mailbox_settings *wanted, const mr_declared *declared);
-
 /* Fills an empty encoder with mr_declared.arguments; if these are not known, with those for the settings. */
 struct arguments arguments_shown(const mr_declared *declared, struct encoder *out);
 

@@ -26,13 +26,12 @@ static void apply_switch(const struct declarer *d, const struct queue_request *r
                          const struct late_argument *late) {
     const struct declaration has = internal_declaration(declared);
     const struct settings_request request = request_of_fields(&r->settings, late->field);
-    struct mailbox_settings in_force = internal_in_force(declared), changed = in_force;
+    const struct mailbox_settings in_force = internal_in_force(declared);
     uint32_t chosen = has.chosen | settings_from_policies(&has) | settings_changed_fields(&has.own);
     mr_error error;
     if (queue_asks_for_dispatch(has.arguments, DISPATCH_ROUND_ROBIN))
         chosen |= SETTINGS_DISPATCH;
-    settings_merge(&changed, &r->settings, late->field);
-    if (settings_equal(&changed, &in_force))
+    if (!(settings_differences(&r->settings, &in_force) & request.named))
         return;
     if (r->queue.subscription[0])
         queue_warn_of_idle(d, r, late->name, "a subscription has the value of its mailbox", "");
@@ -128,11 +127,11 @@ static bool refuse_difference(struct declarer *d, const struct queue_request *r,
 /* RabbitMQ would have deleted a queue that only stays for its scheduled messages. The declaration that would
  * have created it anew stays valid when the queue has consumers again. */
 static bool would_be_new(struct declarer *d, const struct queue_mailbox *q,
-                         const struct mailbox_settings *wanted, const struct declaration stored) {
+                         const struct mailbox_settings *wanted, const struct declaration *stored) {
     const mr_mailbox_info *info;
     if (!settings_have_lifetime(&q->settings) || q->settings.owner[0])
         return false;
-    if (stored.has_ignored && !arguments_mismatch(wanted, &stored.ignored))
+    if (stored->has_ignored && !arguments_mismatch(wanted, &stored->ignored))
         return true;
     if (mr_mailbox_show(d->client, q->mailbox, COUNT_MS, &info, NULL) != MR_OK)
         return false;
@@ -181,26 +180,97 @@ static const struct setting *find_unmet(const struct declarer *d, const struct q
     return redeclare_refusal(&(struct redeclaration){BY_AMQP, &asked, &existing});
 }
 
+/* Returns an argument against loss that the queue's record lacks, or NULL. The settings show neither a
+ * dead-letter strategy, nor the overflow of a queue that leaves its limit to a policy, nor whether refused
+ * messages become dead letters. */
+static const char *other_choice(struct arguments arguments, const struct mailbox_settings *wanted,
+                                const struct declaration *existing) {
+    const struct queue_choices asked = queue_choices(arguments);
+    if (!existing->typed)
+        return NULL;
+    if (asked.at_least_once && !existing->said.at_least_once)
+        return "x-dead-letter-strategy";
+    if (asked.overflow != OVERFLOW_REJECT || existing->chosen & SETTINGS_OVERFLOW)
+        return NULL;
+    bool adds = !settings_limit_length(wanted) && existing->said.overflow != OVERFLOW_REJECT;
+    bool forwards = queue_asks_to_forward_refused(existing->arguments, false);
+    bool swaps = existing->has_exact_overflow && queue_asks_to_forward_refused(arguments, false) != forwards;
+    return adds || swaps ? "x-overflow" : NULL;
+}
+
+/* Returns the settings that an operator may have changed. A queue without `knows_updates` may have got its
+ * record long after its creation: from its settings of that day, and an argument against loss. */
+static uint32_t updated_fields(const struct declaration *existing) {
+    bool guards = existing->said.overflow == OVERFLOW_REJECT || existing->said.at_least_once;
+    return !existing->knows_updates && guards ? UINT32_MAX : declaration_updated(existing);
+}
+
+/* Returns a difference that is not the operator's doing, or NULL. A restore forgets updates, and the
+ * dashboard's form sets fixed settings too, but both still differ from the record. As in RabbitMQ, the
+ * consumer timeout is not compared. */
+static const char *own_difference(struct arguments arguments, const struct mailbox_settings *wanted,
+                                  const struct mailbox_settings *recorded,
+                                  const struct declaration *existing) {
+    struct queue_difference changed[QUEUE_DIFFERENCES_MAX], found[QUEUE_DIFFERENCES_MAX];
+    size_t changes = queue_differences(recorded, &existing->own, changed);
+    uint32_t excused = updated_fields(existing) | SETTINGS_ACK_TIMEOUT;
+    for (size_t k = 0; k < changes; k++)
+        excused |= changed[k].fields;
+    bool names_overflow = queue_choices(arguments).fields & SETTINGS_OVERFLOW;
+    if (excused & (SETTINGS_MAX_MESSAGES | SETTINGS_MAX_BYTES) && !names_overflow)
+        excused |= SETTINGS_OVERFLOW; /* it only follows from the limit */
+    excused &= ~(uint32_t)SETTINGS_DEAD_LETTER_ON;
+    for (size_t i = 0, count = queue_differences(wanted, &existing->own, found); i < count; i++) {
+        bool of_operator = found[i].fields & excused;
+        for (size_t k = 0; k < changes; k++)
+            of_operator |= strcmp(found[i].name, changed[k].name) == 0;
+        if (!of_operator)
+            return found[i].name;
+    }
+    return NULL;
+}
+
+/* False: no declaration is recorded. */
+static bool read_record(const struct declarer *d, const struct queue_mailbox *q, const mr_declared *declared,
+                        struct mailbox_settings *out) {
+    struct encoder record = {0};
+    bool valid = arguments_from_text(declared->arguments, &record) &&
+                 queue_recorded_settings(d->prefix, arguments_in(&record), &q->settings, out);
+    encoder_free(&record);
+    if (valid)
+        queue_keep_switches(out, &q->settings, LATE_ARGUMENT_FIELDS);
+    return valid;
+}
+
 bool queue_compare(struct declarer *d, const struct queue_request *r, const mr_resolved *found) {
     const struct queue_mailbox *q = &r->queue;
+    const struct declaration existing = internal_declaration(found->declared);
     if (q->subscription[0] && q->settings.stream)
         return fits_subscription(d, r);
-    struct mailbox_settings wanted = r->settings;
+    struct mailbox_settings wanted = r->settings, recorded;
     const struct setting *unmet = find_unmet(d, r, found->declared, &wanted);
     if (unmet)
         return refuse_difference(d, r, found, queue_argument_name(unmet));
     wanted.route = q->settings.route;                                 /* no argument names one */
     queue_keep_switches(&wanted, &q->settings, LATE_ARGUMENT_FIELDS); /* left to queue_follow_switches */
     memset(wanted.owner, r->exclusive ? '0' : 0, sizeof wanted.owner - 1);
-    struct comparison result =
-        arguments_compare(d->prefix, r->declaration.arguments, &wanted, found->declared);
-    if (!result.differs) {
-        if (!result.same_record)
+    bool has_record = read_record(d, q, found->declared, &recorded);
+    bool same_record = has_record && !arguments_mismatch(&wanted, &recorded);
+    const char *setting = arguments_mismatch(&wanted, &q->settings);
+    const char *choice = has_record ? other_choice(r->declaration.arguments, &wanted, &existing) : NULL;
+    const char *differs = setting && !same_record ? setting : choice;
+    if (!differs) { /* it agrees with the queue's settings, or with the declaration that created the queue */
+        if (!same_record)
             report_ignored_causes(d, q, &wanted, found);
-        complete_record(d, r, found, result.other_record);
+        complete_record(d, r, found, has_record && !same_record);
         return true;
     }
-    if (result.refused && r->exclusive != (q->settings.owner[0] != 0))
+    const char *refused = NULL;
+    if (has_record && (q->settings.limit_ready || q->settings.stream)) {
+        const char *own = own_difference(r->declaration.arguments, &wanted, &recorded, &existing);
+        refused = own ? own : choice;
+    }
+    if (refused && r->exclusive != (q->settings.owner[0] != 0))
         return declare_fail(
             d, AMQP_RESOURCE_LOCKED,
             "cannot obtain exclusive access to locked queue '%s' in vhost '%s'. It exists with "
@@ -210,14 +280,14 @@ bool queue_compare(struct declarer *d, const struct queue_request *r, const mr_r
                  !was_temporary(r);
     if (loses)
         return refuse_difference(d, r, found, "durable");
-    if (result.refused && !would_be_new(d, q, &wanted, internal_declaration(found->declared)))
-        return queue_flags_fit_type(d, r) && refuse_difference(d, r, found, result.refused);
+    if (refused && !would_be_new(d, q, &wanted, &existing))
+        return queue_flags_fit_type(d, r) && refuse_difference(d, r, found, refused);
     log_event(LOG_WARN, EVENT_DECLARE_MISMATCH, q->mailbox,
               "user '%s' declared queue '%s' with another value of '%s'; mailbox %s keeps its settings and "
               "durability %s",
-              d->user, q->name, result.differs, q->mailbox, durability_name(q->settings.durability));
+              d->user, q->name, differs, q->mailbox, durability_name(q->settings.durability));
     counters_add(COUNTER_ignored_declarations, 1);
-    if (result.other_settings)
+    if (setting)
         store_ignored(d, q, &wanted, found);
     complete_record(d, r, found, true);
     return true;

@@ -16,8 +16,6 @@
 #define OVERFLOW_WITH_LETTERS  "reject-publish-dlx"
 #define ARGUMENT_ISOLATION     "x-isolate-retries"
 #define POLICY_KEY_ISOLATION   "isolate-retries"
-#define ARGUMENT_ORDER         "x-ordered-keys"
-#define ISOLATION_EXPECTED     "a number of milliseconds, 0 or more"
 #define PROMISE_ONLY_RECORDED  "the queue was created without that setting, and only a new queue can get it"
 
 /* A late argument, or its key in a policy, is one that an earlier release has stored without an effect. So it
@@ -110,8 +108,8 @@ struct arguments queue_arguments_of(const struct mailbox_settings *s, struct enc
 struct arguments queue_arguments_acting(struct arguments recorded, const struct mailbox_settings *own,
                                         uint32_t chosen, struct encoder *out);
 
-/* Returns in *out the settings that a queue has got from its recorded arguments. The flags, the type, the
- * promises and the switches are those of `own`. False: the arguments are not valid for that queue. */
+/* Returns in *out the settings that a queue has got from its recorded arguments. `own` gives the flags, the
+ * type, the promises and its switches that are on. False: the arguments are not valid for that queue. */
 bool queue_recorded_settings(const char *prefix, struct arguments recorded,
                              const struct mailbox_settings *own, struct mailbox_settings *out);
 /* Gives a declaration the queue's values of the switches in `fields`. A fixed dispatch is no switch. */

@@ -30,7 +30,7 @@ enum difference {
  *   ensure   promises a mailbox that the program can use. An operator may tune it, and other programs may
  *            know more settings. It adds a target, because the program would otherwise lose its failed jobs.
  *   AMQP     is as lenient as ensure, but compares omitted arguments, as RabbitMQ does. If a declaration has
- *            created the queue, front/arguments.c compares the two declarations, and refuses a difference.
+ *            created the queue, front/compare_queue.c refuses a difference between the two declarations.
  *   apply    is the operator's own word, so it changes whatever can change. A file begins with the settings
  *            of the mailbox, so only a shorter list of words counts as left out.
  */
