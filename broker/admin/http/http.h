@@ -117,6 +117,9 @@ bool http_abandoned(const struct http_request *request);
 void http_peer(const struct http_request *request, char *out, size_t size);
 /* NULL: missing. */
 const char *http_header(const struct http_request *request, const char *name);
+static inline bool http_is_of_dashboard(const struct http_request *request) {
+    return http_header(request, "X-Mailroom-Dashboard");
+}
 const char *http_argument(const struct http_request *request, const char *name);
 /* Visits the arguments of the query until a visit returns false. value NULL: the argument has no "=". */
 typedef bool http_visit(void *ctx, const char *name, const char *value);

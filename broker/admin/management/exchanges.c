@@ -140,6 +140,7 @@ bool exchange_put(struct inquiry *q) {
                                  .internal = json_is_true(json_object_get(q->input, "internal")),
                                  .arguments = q->arguments};
     bool exists = false;
+    x.by_operator = http_is_of_dashboard(q->request);
     bool done = exchange_read(&q->by, &m, &q->pool, &x) && has_exchange(q, x.exchange.stored, &exists) &&
                 declare_exchange(&q->by, &x);
     q->answer.status = exists ? 204 : 201;

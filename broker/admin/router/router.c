@@ -153,10 +153,6 @@ static const mr_error unlisted = {.code = MR_ELOGIN,
                                   .advice = MR_FATAL,
                                   .text = "login required. As guest or a local user, " HTTP_HOST_ADVICE};
 
-static bool is_of_dashboard(const struct http_request *request) {
-    return http_header(request, "X-Mailroom-Dashboard");
-}
-
 static void allow_upload(struct http_request *request, mr_client *client) {
     struct management_path path;
     if (!http_posted(request) || !management_path_parse(http_target(request), &path))
@@ -190,7 +186,7 @@ void router_choose_account(struct http_request *request, mr_client *client) {
 static void on_login(void *request, const mr_error *error) {
     struct caller caller;
     struct http_answer refusal = {0};
-    if (!error && is_of_dashboard(request)) /* from here on, 401 means a missing right */
+    if (!error && http_is_of_dashboard(request)) /* from here on, 401 means a missing right */
         http_keep_login(request);
     if (!error && caller_begin(&caller, request, &refusal)) {
         allow_upload(request, caller.client);
@@ -225,7 +221,7 @@ void router_admit(void *ctx, struct http_request *request) {
     if (logs_out && logged_out)
         http_set_challenge(request, NULL);
     /* Some tools send their login only to RabbitMQ's realm. A browser would keep a login for each realm. */
-    bool of_browser = is_of_dashboard(request) || http_header(request, "Upgrade-Insecure-Requests");
+    bool of_browser = http_is_of_dashboard(request) || http_header(request, "Upgrade-Insecure-Requests");
     if (router_is_management(request) && !of_browser)
         http_set_challenge(request, HTTP_CHALLENGE("RabbitMQ Management"));
     bool well_known = user_is(request, "guest") || user_is(request, USER_ANONYMOUS);

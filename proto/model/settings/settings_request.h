@@ -13,9 +13,9 @@
 
 struct settings_request {
     struct mailbox_settings values;
-    uint64_t named;   /* setting_bit of each row */
-    /* enum settings_field: an update sets these too, but names no choice. A default's value leaves the setting
-     * to policies. Another value does not count as an operator's change. */
+    uint64_t named; /* setting_bit of each row */
+    /* enum settings_field: an update sets these too, but names no choice. A default's value leaves the
+     * setting to policies. Another value does not count as an operator's change. */
     uint32_t cleared;
 };
 

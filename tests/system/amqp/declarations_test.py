@@ -83,6 +83,12 @@ class Operators(Protocols):
         self.cluster.cli('mailbox create', self.name)
         self.assertEqual(self.declare('queues', exclusive=True), (200, 200, 204))
 
+    def test_an_exchange_from_the_dashboard_is_an_operators(self):
+        headers = {'Content-Type': 'application/json', 'X-Mailroom-Dashboard': '1'}
+        self.node.http(f'/api/exchanges/%2F/{self.name}', method='PUT', data=b'{"type": "topic"}', headers=headers)
+        self.assertEqual(self.declare('exchanges', type='topic', durable=False, auto_delete=True), EXCHANGE_ACCEPTED)
+        self.assertEqual(self.declare('exchanges', type='direct'), (406, 409, 400))
+
     def test_a_message_that_waits_for_a_retry_counts(self):
         self.cluster.cli('mailbox create --retry-backoff 1h', self.name)
         self.cluster.cli('publish', self.name, 'job')
