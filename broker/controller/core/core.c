@@ -68,6 +68,7 @@ static const struct {
     /* partitions */
     [FRAME_SEAL_REPLIES] = {LINK_SHARD, on_seal_replies},
     [FRAME_REPORTS] = {LINK_SHARD, on_reports},
+    [FRAME_SCHEDULE_POLL] = {LINK_SHARD, on_schedule_poll},
     [FRAME_SHARD_LOAD] = {LINK_SHARD, on_shard_load},
     [FRAME_STORED] = {LINK_SHARD, on_stored},
     [FRAME_BEHIND] = {LINK_SHARD, on_behind},

@@ -376,6 +376,20 @@ void on_reports(struct controller_link *l, const void *message, struct body *bod
     }
 }
 
+/* Passes the poll to the next partition's leader. Partition 0 repeats a poll that is lost. */
+void on_schedule_poll(struct controller_link *l, const void *message, struct body *body) {
+    Mr__SchedulePoll m = *(const Mr__SchedulePoll *)message;
+    struct controller *c = l->controller;
+    const struct metadata_partition *p = metadata_partition(c->metadata, m.partition);
+    if (!p || p->record.epoch != m.epoch)
+        return;
+    const struct metadata_mailbox *b = metadata_mailbox(c->metadata, p->mailbox);
+    m.partition = b->partitions[(p->number + 1) % b->partitions_count];
+    SHARDS_EACH(c, s)
+    if (s->link.link && s->member == metadata_partition(c->metadata, m.partition)->record.leader)
+        frame_send_schedule_poll(s->link.link, &m, NULL, 0);
+}
+
 static void note_room(struct usage *usage, member_t member, const Mr__ShardLoad *m) {
     struct copy_wait *waits = xcalloc(m->n_waits + 1, sizeof *waits);
     for (size_t i = 0; i < m->n_waits; i++)

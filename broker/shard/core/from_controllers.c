@@ -475,6 +475,14 @@ static void on_restore_promise(struct shard_link *l, struct hosted_partition *h,
     peers_fence(h);
 }
 
+static void on_poll(struct shard_link *l, struct hosted_partition *h, const void *message,
+                    struct body *body) {
+    const Mr__SchedulePoll *m = message;
+    if (h)
+        mailbox_polled(h->partition->mailbox, m->since, m->wait_us, shard_now(l->shard),
+                       &h->partition->mailbox_effects);
+}
+
 /* The sender leads the metadata group now. It does not know yet which partitions have a leader. */
 static void on_lead(struct shard_link *l, struct hosted_partition *none, const void *message,
                     struct body *body) {
@@ -610,5 +618,6 @@ const struct shard_handler from_controllers[FRAME_TYPES] = {
     [FRAME_DROP_REPLICA] = {on_drop_replica, offsetof(Mr__DropReplica, partition)},
     [FRAME_GIVE_UP] = {on_give_up, offsetof(Mr__GiveUp, partition)},
     [FRAME_HOLD] = {on_hold, offsetof(Mr__Hold, partition)},
+    [FRAME_SCHEDULE_POLL] = {on_poll, offsetof(Mr__SchedulePoll, partition)},
     [FRAME_RESTORE_PROMISE] = {on_restore_promise, offsetof(Mr__RestorePromise, partition)},
 };

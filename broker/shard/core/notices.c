@@ -17,6 +17,13 @@ void notices_report(struct hosted_partition *h, const struct mailbox_effect *e) 
         controllers_report(h, kind == NOTICE_USED ? CONTROL_USED : CONTROL_IDLE,
                            replica_epoch(h->partition->replica), 0);
         break;
+    case NOTICE_POLL:
+        LINKS_EACH(h->shard, l)
+        if (l->kind == LINK_CONTROLLER && l->leads)
+            SEND(shard_out(l), schedule_poll, .partition = h->id,
+                 .epoch = replica_epoch(h->partition->replica), .since = e->notice.since,
+                 .wait_us = e->notice.wait);
+        break;
     case NOTICE_PROMOTED:
         counters_add(COUNTER_promoted_messages, messages);
         break;

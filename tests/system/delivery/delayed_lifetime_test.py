@@ -2,6 +2,7 @@
 """Delayed messages keep their queue alive, are counted, and block no other publish."""
 
 import json
+import signal
 
 import pika
 
@@ -9,6 +10,10 @@ import harness
 from harness import bodies, until
 
 HOUR_MS = 3_600_000
+
+
+def names(cluster):
+    return {name for m in cluster.json('mailbox list')['mailboxes'] for name in (m['name'], m['declared_name'])}
 
 
 class Delayed(harness.Case):
@@ -40,14 +45,11 @@ class Delayed(harness.Case):
         return sum(p['messages'] for p in self.cluster.json('mailbox show', self.name)['partitions'])
 
     def await_lingering(self):
-        self.cluster.cli('publish', self.name, 'dropped')
+        self.publisher.basic_publish('', self.name, 'dropped')
         until(lambda: not self.stored(), 'the drop of a ready message')
 
     def await_end(self, queue):
-        def names():
-            mailboxes = self.cluster.json('mailbox list')['mailboxes']
-            return {name for m in mailboxes for name in (m['name'], m['declared_name'])}
-        until(lambda: queue not in names(), f'the end of {queue}')
+        until(lambda: queue not in names(self.cluster), f'the end of {queue}')
 
     def test_a_worker_returns_to_its_auto_delete_queue(self):
         channel, _ = self.worker(auto_delete=True)
@@ -80,6 +82,36 @@ class Delayed(harness.Case):
         self.publisher.basic_publish('', self.name, 'kept')
         until(lambda: self.stored() == 2, 'the delayed message')
         self.assertEqual(bodies(self.cluster.consume(self.name, 2)), ['kept', 'later'])
+
+    def test_a_new_leader_keeps_the_messages_of_a_renewed_queue(self):
+        channel, _ = self.worker(durable=True, auto_delete=True)
+        self.delay(HOUR_MS)
+        channel.connection.close()
+        self.await_lingering()
+        self.publisher.queue_declare(self.name, durable=True, auto_delete=True)
+        self.publisher.basic_publish('', self.name, 'kept')
+        self.delay(15000)  # the new leader waits 10 s for consumers
+        self.node.kill('shard')
+        self.cluster.wait()
+        until(lambda: self.stored() == 2, 'the delayed message')
+        self.assertEqual(bodies(self.cluster.consume(self.name, 2)), ['kept', 'later'])
+
+    def expect_kept_while_it_lingers(self, publish):
+        channel, _ = self.worker(auto_delete=True)
+        self.delay(HOUR_MS)
+        channel.connection.close()
+        self.await_lingering()
+        publish()
+        self.delay(2000)
+        until(lambda: self.stored() == 2, 'the delayed message')
+        self.assertEqual(bodies(self.cluster.consume(self.name, 2)), ['kept', 'later'])
+        self.await_lingering()
+
+    def test_a_native_publish_is_kept(self):
+        self.expect_kept_while_it_lingers(lambda: self.do('publish @ kept'))
+
+    def test_a_mandatory_publish_is_kept(self):
+        self.expect_kept_while_it_lingers(lambda: self.publisher.basic_publish(self.name, '', 'kept', mandatory=True))
 
     def test_only_a_queue_that_lingers_accepts_other_arguments(self):
         other = dict(auto_delete=True, arguments={'x-max-length': 5})
@@ -118,6 +150,48 @@ class Delayed(harness.Case):
         self.do(f'mailbox create {self.name} --max-messages 2 --max-bytes 1000 --overflow drop-oldest',
                 f'publish {self.name} {"x" * 400} --count 10 --delay 1h', f'publish {self.name} urgent')
         self.assertEqual(bodies(self.cluster.consume(self.name, 1)), ['urgent'])
+
+
+class Partitions(harness.Case):
+    shared = dict(count=3)
+
+    def schedule(self, delay):
+        """Creates an expiring mailbox with one scheduled message outside partition 0. Returns that partition."""
+        self.do('mailbox create @ --partitions 3 --expires 2s', f'publish @ later --key a --delay {delay}')
+        partitions = self.cluster.json('mailbox show', self.name)['partitions']
+        number, = (number for number, partition in enumerate(partitions) if partition['scheduled'])
+        self.assertNotEqual(number, 0)
+        return number
+
+    def outlast_expiry(self):
+        self.do('mailbox create @.clock --partitions 3 --expires 3s')
+        until(lambda: f'{self.name}.clock' not in names(self.cluster), 'the end of an empty mailbox')
+        self.assertIn(self.name, names(self.cluster))
+
+    def test_each_partition_keeps_the_mailbox(self):
+        self.schedule('7s')
+        self.outlast_expiry()
+        self.assertEqual(bodies(self.cluster.consume(self.name, 1)), ['later'])
+
+    def test_the_mailbox_waits_for_a_leader_and_ends_after_a_purge(self):
+        number = self.schedule('1h')
+        leader = self.cluster.leader(self.name, number)
+        leader.signal(signal.SIGSTOP, 'shard')
+        try:
+            until(lambda: self.cluster.leader(self.name, number) is not leader, 'another leader')
+        finally:
+            leader.signal(signal.SIGCONT, 'shard')
+        self.outlast_expiry()
+        self.do('mailbox purge @')
+        until(lambda: self.name not in names(self.cluster), 'the end')
+
+    def test_a_busy_publisher_does_not_keep_the_mailbox(self):
+        def has_ended():
+            self.do('publish @ busy --count 3 --delay 1h', check=False)
+            return self.name not in names(self.cluster)
+        self.schedule('7s')
+        self.outlast_expiry()
+        until(has_ended, 'the end')
 
 
 if __name__ == '__main__':
