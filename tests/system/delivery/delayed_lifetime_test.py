@@ -113,6 +113,14 @@ class Delayed(harness.Case):
     def test_a_mandatory_publish_is_kept(self):
         self.expect_kept_while_it_lingers(lambda: self.publisher.basic_publish(self.name, '', 'kept', mandatory=True))
 
+    def test_a_publish_that_an_alternate_would_have_caught_is_kept(self):
+        def publish():
+            guarded = f'{self.name}.guarded'
+            self.publisher.exchange_declare(guarded, 'fanout', arguments={'alternate-exchange': 'amq.fanout'})
+            self.publisher.queue_bind(self.name, guarded)
+            self.publisher.basic_publish(guarded, '', 'kept')
+        self.expect_kept_while_it_lingers(publish)
+
     def test_only_a_queue_that_lingers_accepts_other_arguments(self):
         other = dict(auto_delete=True, arguments={'x-max-length': 5})
         channel, _ = self.worker(auto_delete=True)
