@@ -24,7 +24,6 @@ REWORDED_NOTE = ("a policy's limit drops the oldest messages, an own limit rejec
                  "a policy's max-length drops the oldest messages, mailroom's limits reject")
 
 
-
 def lines(text):
     """The messages of an export or a backup, with the scheduled ones last."""
     messages = [line for line in map(json.loads, text.splitlines()) if 'body' in line or 'body_base64' in line]

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * Creates a mailbox if it is missing. One that exists changes only as settings/redeclare.h says. The lookup comes
- * first, so that a user without the right to manage can start too. Of several creations at once, the cluster
- * applies one.
+ * Creates a mailbox if it is missing. One that exists changes only as settings/redeclare.h says. The lookup
+ * comes first, so that a user without the right to manage can start too. Of several creations at once, the
+ * cluster applies one.
  *
  * The lookup also carries the settings to the gateway, so the report of ignored ones costs no request.
  */
@@ -37,8 +37,7 @@ static int check_fit(const char *mailbox, const struct redeclaration *r, mr_erro
 static void notice_ignored(mr_client *c, const char *mailbox, const struct mailbox_settings *wanted,
                            uint64_t rows) {
     mr_error detail;
-    error_set(&detail, MR_EEXISTS,
-              "mailbox '%.128s' exists, so these settings are not in force: ", mailbox);
+    error_set(&detail, MR_EEXISTS, "mailbox '%.128s' exists, so these settings are not in force: ", mailbox);
     char *end = detail.text + strlen(detail.text);
     if (!mismatch_describe(wanted, rows, end, sizeof detail.text - (size_t)(end - detail.text)))
         return;

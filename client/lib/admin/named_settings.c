@@ -53,7 +53,8 @@ int mr_mailbox_update_with(mr_client *c, const char *mailbox, const mr_setting *
         return code;
     const struct setting *fixed = request_fixed(&all);
     if (fixed)
-        return error_set(error, MR_EINVALID, "%s is fixed when a mailbox is created", fixed->option + strlen("--"));
+        return error_set(error, MR_EINVALID, "%s is fixed when a mailbox is created",
+                         fixed->option + strlen("--"));
     if (!count)
         return error_set(error, MR_EINVALID, "expected at least one setting to change");
     return internal_mailbox_update(c, mailbox, &all, timeout_ms, error);

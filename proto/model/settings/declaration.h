@@ -65,7 +65,8 @@ uint32_t declaration_updated(const struct declaration *d);
 /* Returns the rows (setting_bit) that the mailbox names. Without a record of them, the values tell. */
 uint64_t declaration_named(const struct declaration *d);
 void declaration_set_named(struct declaration *d, uint64_t rows);
-/* Returns the settings (enum settings_field) whose value is the mailbox's choice even if it is the default. */
+/* Returns the settings (enum settings_field) whose value is the mailbox's choice even if it is the default.
+ */
 uint32_t declaration_choices(const struct declaration *d);
 /* Returns the rows that the request names with the mailbox's own value, and the mailbox does not name yet. */
 uint64_t declaration_new_names(const struct declaration *d, const struct settings_request *r);

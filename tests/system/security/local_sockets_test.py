@@ -38,7 +38,7 @@ def ask(link, kind, header):
 
 def hello(link, fields):
     frame_bytes_max = b'\x20\x80\x80\x40'
-    return ask(link, HELLO, field(1, 5) + field(2, 6) + frame_bytes_max + fields)
+    return ask(link, HELLO, field(1, 9) + field(2, 10) + frame_bytes_max + fields)
 
 
 def identity(role, node='n1'):

@@ -117,5 +117,6 @@ Test(redeclare, a_default_that_has_changed_is_not_compared) {
 Test(redeclare, an_error_names_the_cause_and_not_what_follows) {
     const struct declaration d = old_mailbox("");
     const struct settings_request asked = request("ordered-keys=true partitions=2");
-    cr_expect_eq(redeclare_refusal(&(struct redeclaration){BY_CREATE, &asked, &d}), option_named("ordered-keys"));
+    cr_expect_eq(redeclare_refusal(&(struct redeclaration){BY_CREATE, &asked, &d}),
+                 option_named("ordered-keys"));
 }
