@@ -47,7 +47,7 @@ static void maybe_restart(struct process *p) {
 }
 
 bool damage_is_bearable(struct process *p, const struct spot *spot) {
-    if (spot->hides && faults_leave_only(p->sim, p->node, -1))
+    if (spot && spot->hides && faults_leave_only(p->sim, p->node, -1))
         return false;
     inventory_update_all(p->sim);
     return remains_of_all(p->sim, &(struct supposed){.process = p, .spot = spot}) == REMAINS_ENOUGH;
