@@ -89,6 +89,7 @@ def differences(then, now, path='', ignored=OF_THE_MOMENT):
 
 def ask_again(node, recorded):
     messages = stored_messages(node)
-    shown = {name: json.loads(node.http(f'/api/v1/mailboxes/{name}')[1]) for name in recorded['mailboxes']}
+    shown = {name: json.loads(node.http(f'/api/v1/mailboxes/{name}')[1].replace(*REWORDED_NOTE))
+             for name in recorded['mailboxes']}  # the last release answers too, after a rollback
     return {'replies': {line: node.json(line) for line in recorded['replies']}, 'mailboxes': shown,
             'messages': {name: messages.get(name, []) for name in recorded['messages']}}

@@ -266,7 +266,8 @@ class Mailboxes(Features):
             until(lambda: channel.queue_declare('shop:eu', passive=True).method.message_count, 'its return')
 
     def check_amqp(self):
-        self.check_conversion()
+        if self.node.program == harness.MAILROOMD:  # the last release converts only behind a key
+            self.check_conversion()
         self.publish_order('after')
         with self.channel(self.key_of('shop')) as channel:
             channel.queue_declare('shop:eu', durable=True)

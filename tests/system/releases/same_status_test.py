@@ -9,11 +9,11 @@ import earlier
 
 # One message in each command, because timing decides how several would be packed into batches.
 WORK = """
-mailbox create dead --partitions 1
+mailbox create dead --route key
 mailbox create jobs --partitions 3 --route key --dead-letter dead
-mailbox create held --partitions 1 --dead-letter dead
-mailbox create paused --partitions 1 --max-messages 2
-mailbox create log --stream --retain 1d
+mailbox create held --route key --dead-letter dead
+mailbox create paused --route key --max-messages 2
+mailbox create log --route key --stream --retain 1d
 subscription create jobs audit
 subscription pause paused default
 publish jobs a --key one
@@ -37,6 +37,7 @@ consume log --from first --count 3
 NAMES = 'dead', 'jobs', 'held', 'paused', 'log'
 # Only the types of these fields are compared: times, addresses, and the sizes of structs.
 VARYING = {'oldest', 'next_due', 'holds_since', 'idle_since', 'head_message_timestamp', 'id', 'host', 'memory'}
+CHANGED = {'/api/queues.2.messages = 0'}  # the count of `jobs` now includes its delayed message
 
 
 def leaves(value, path):
@@ -78,7 +79,7 @@ class SameStatus(harness.Case):
 
         def are_equal():
             nonlocal missing
-            missing = status(old, release.mailroom) - status(new, harness.MAILROOM)
+            missing = status(old, release.mailroom) - status(new, harness.MAILROOM) - CHANGED
             return not missing
         try:
             harness.until(are_equal)
