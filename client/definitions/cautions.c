@@ -14,29 +14,34 @@ static bool lacks_mailbox(const struct change_plan *plan, const char *name) {
     return !change_plan_find(plan, name) && declared_is_missing(plan->view.client, name);
 }
 
-static bool lacks_exchange(const struct change_plan *plan, const char *name) {
+/* `answers` remembers each result, unless it is NULL, because many mailboxes of a file share one exchange. */
+static bool lacks_exchange(const struct change_plan *plan, const char *name, json_t *answers) {
     struct exchange_change only = {0};
     struct exchanges table = {0};
     if (!name[0] || exchange_is_built_in(name))
         return false;
     if (plan->planned_exchanges && exchanges_find(plan->planned_exchanges, name))
         return false;
+    if (json_object_get(answers, name))
+        return json_is_true(json_object_get(answers, name));
     name_copy(only.exchange, name);
     bool lacks = internal_exchanges(plan->view.client, &only, MR_TIMEOUT_DEFAULT, &table, NULL) == MR_OK &&
                  !exchanges_find(&table, name);
     exchanges_free(&table);
+    json_object_set_new(answers, name, json_boolean(lacks));
     return lacks;
 }
 
 static void add_cautions(const struct change_plan *plan, uint32_t fields, bool creates,
-                         const struct mailbox_settings *in_force, const struct declaration *d, json_t *out) {
+                         const struct mailbox_settings *in_force, const struct declaration *d,
+                         json_t *answers, json_t *out) {
     struct caution all[CAUTIONS_MAX];
     size_t count = settings_cautions(fields, creates, in_force, d, all);
     for (size_t i = 0; i < count; i++)
         json_array_append_new(out, json_name(all[i].text));
     if (fields & SETTINGS_DEAD_LETTER && lacks_mailbox(plan, d->own.dead_letter))
         json_array_append_new(out, json_sprintf(TEXT_MISSING, "dead-letter", d->own.dead_letter));
-    if (fields & SETTINGS_DEAD_LETTER_EXCHANGE && lacks_exchange(plan, d->own.dead_letter_exchange))
+    if (fields & SETTINGS_DEAD_LETTER_EXCHANGE && lacks_exchange(plan, d->own.dead_letter_exchange, answers))
         json_array_append_new(
             out, json_sprintf(TEXT_MISSING, "dead-letter-exchange", d->own.dead_letter_exchange));
 }
@@ -47,14 +52,14 @@ json_t *cautions_of_created(mr_client *client, const char *mailbox, uint32_t fie
     if (mr_mailbox_resolve(client, mailbox, MR_TIMEOUT_DEFAULT, &now, NULL) == MR_OK && now->declared) {
         const struct mailbox_settings in_force = internal_in_force(now->declared);
         const struct declaration d = internal_declaration(now->declared);
-        add_cautions(&(struct change_plan){.view.client = client}, fields, true, &in_force, &d, out);
+        add_cautions(&(struct change_plan){.view.client = client}, fields, true, &in_force, &d, NULL, out);
     }
     mr_info_free(now);
     return out;
 }
 
 json_t *cautions_of_price(struct price *price, bool has_names) {
-    json_t *out = json_array();
+    json_t *out = json_array(), *answers = json_object();
     const struct change_plan *plan = price_plan(price);
     for (const struct change_plan_mailbox *m = plan->mailboxes; m; m = m->hh.next) {
         struct mailbox_settings in_force;
@@ -69,11 +74,12 @@ json_t *cautions_of_price(struct price *price, bool has_names) {
             d.policies[i].fields = m->planned->decided[i];
         }
         size_t first = json_array_size(out);
-        add_cautions(plan, m->planned->asked, !m->info, &in_force, &d, out);
+        add_cautions(plan, m->planned->asked, !m->info, &in_force, &d, answers, out);
         for (size_t i = first; has_names && i < json_array_size(out); i++) {
             const char *text = json_string_value(json_array_get(out, i));
             json_array_set_new(out, i, json_sprintf("mailbox %s: %s", m->name, text));
         }
     }
+    json_decref(answers);
     return out;
 }
