@@ -10,25 +10,26 @@
 
 #define TEXT_MISSING "%s: '%s' does not exist; dead letters wait for it"
 
-static bool lacks_mailbox(const struct change_plan *plan, const char *name) {
-    return !change_plan_find(plan, name) && declared_is_missing(plan->view.client, name);
+/* `answers` remembers each result, unless it is NULL, because many mailboxes of a file share one target. */
+static bool lacks_mailbox(const struct change_plan *plan, const char *name, json_t *answers) {
+    if (json_object_get(answers, name))
+        return json_is_true(json_object_get(answers, name));
+    bool lacks = !change_plan_find(plan, name) && declared_is_missing(plan->view.client, name);
+    json_object_set_new(answers, name, json_boolean(lacks));
+    return lacks;
 }
 
-/* `answers` remembers each result, unless it is NULL, because many mailboxes of a file share one exchange. */
-static bool lacks_exchange(const struct change_plan *plan, const char *name, json_t *answers) {
+static bool lacks_exchange(const struct change_plan *plan, const char *name) {
     struct exchange_change only = {0};
     struct exchanges table = {0};
     if (!name[0] || exchange_is_built_in(name))
         return false;
     if (plan->planned_exchanges && exchanges_find(plan->planned_exchanges, name))
         return false;
-    if (json_object_get(answers, name))
-        return json_is_true(json_object_get(answers, name));
     name_copy(only.exchange, name);
     bool lacks = internal_exchanges(plan->view.client, &only, MR_TIMEOUT_DEFAULT, &table, NULL) == MR_OK &&
                  !exchanges_find(&table, name);
     exchanges_free(&table);
-    json_object_set_new(answers, name, json_boolean(lacks));
     return lacks;
 }
 
@@ -39,9 +40,9 @@ static void add_cautions(const struct change_plan *plan, uint32_t fields, bool c
     size_t count = settings_cautions(fields, creates, in_force, d, all);
     for (size_t i = 0; i < count; i++)
         json_array_append_new(out, json_name(all[i].text));
-    if (fields & SETTINGS_DEAD_LETTER && lacks_mailbox(plan, d->own.dead_letter))
+    if (fields & SETTINGS_DEAD_LETTER && lacks_mailbox(plan, d->own.dead_letter, answers))
         json_array_append_new(out, json_sprintf(TEXT_MISSING, "dead-letter", d->own.dead_letter));
-    if (fields & SETTINGS_DEAD_LETTER_EXCHANGE && lacks_exchange(plan, d->own.dead_letter_exchange, answers))
+    if (fields & SETTINGS_DEAD_LETTER_EXCHANGE && lacks_exchange(plan, d->own.dead_letter_exchange))
         json_array_append_new(
             out, json_sprintf(TEXT_MISSING, "dead-letter-exchange", d->own.dead_letter_exchange));
 }
