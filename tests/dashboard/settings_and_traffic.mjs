@@ -65,7 +65,8 @@ async function onlyChangedFieldsAreSent(page) {
     await submit(editor, { dispatch: ['round-robin'], 'max-deliveries': '' }, 'Save', 'Saved.');
     await expectSettings('tasks', { dispatch: 'round-robin', max_deliveries: 0, ack_timeout_ms: 420000, dead_letter: 'tasks.dead' });
     await mailroom('policy', 'set', 'fair', '^tasks$', '--operator', '--dispatch', 'least-loaded');
-    await submit(editor, { dispatch: ['round-robin'] }, 'Save', 'operator policy fair keeps dispatch at least-loaded');
+    await submit(editor, { dispatch: ['round-robin'] }, 'Save', "but operator policy 'fair' goes before it");
+    await submit(editor, {}, 'Save', 'Saved.');
     await editor.getByText('Now least-loaded, by operator policy fair.').waitFor();
 }
 

@@ -4,19 +4,10 @@ import { Action, Folded } from './action.js';
 import { Choice, Field, HostChoice, Lines, tableOf } from './fields.js';
 import { Component, html } from './html.js';
 import { Priced, Warnings } from './price.js';
-import { api, post, send } from './request.js';
+import { api, post } from './request.js';
 import { changedSettings, SettingFields, settingNote } from './setting_fields.js';
 
 const rowsFor = (table, stream) => table.filter(row => !stream || row.streams);
-
-// Tells which of the settings that were sent have lost against a policy.
-async function outcome(word, mailbox, sent) {
-    const { own, origins, in_force: inForce } = await send('GET', api`v1/mailboxes/${mailbox}/settings`).catch(() => ({ origins: {} }));
-    const lost = Object.keys(sent).filter(name => origins[name] && inForce[name] !== own[name]);
-    if (lost.length)
-        throw new Error(`${word}, but ${lost.map(name => `${origins[name]} keeps ${name} at ${inForce[name] || 'none'}`).join(', and ')}.`);
-    return `${word}.`;
-}
 
 const defaults = row => ({ empty: row.choices ? 'default' : row.default || 'none' });
 
@@ -34,8 +25,8 @@ class Creation extends Component {
             }
         }
         this.setState({ warnings: null });
-        const { mailbox } = await post(path, input);
-        return outcome('Created', mailbox, input.settings);
+        await post(path, input);
+        return 'Created.';
     };
 
     edited = ({ target }) => this.setState({ warnings: null, stream: target.form.elements.type.value === 'stream' });
@@ -72,15 +63,15 @@ export class SettingsForm extends Component {
 
     change = fields => {
         const { mailbox, table } = this.props;
-        this.sent = changedSettings(table, fields, this.textsOf);
-        if (!Object.keys(this.sent).length)
+        const settings = changedSettings(table, fields, this.textsOf);
+        if (!Object.keys(settings).length)
             throw new Error('No field was changed.');
-        return ['PUT', api`queues/${mailbox.vhost}/${mailbox.queue}/settings`, { settings: this.sent }];
+        return ['PUT', api`queues/${mailbox.vhost}/${mailbox.queue}/settings`, { settings }];
     };
 
     done = () => {
         this.setState({ saves: this.state.saves + 1 }); // fresh fields follow the mailbox again
-        return outcome('Saved', this.props.mailbox.name, this.sent);
+        return 'Saved.';
     };
 
     render({ mailbox, table, settings }, { saves }) {
