@@ -211,7 +211,8 @@ class Installed(Case):
         self.cluster.cli('mailbox create plain')
         for first in examples:
             with self.subTest(first=first):
-                self.assertIn('dead-letter failed', start(first, 'plain'))
+                self.assertIn('not in force: max-deliveries 4', start(first, 'plain'))
+                self.assertEqual(self.cluster.json('mailbox show plain')['dead_letter'], 'failed')
                 # An example that agrees with worker.c in both orders agrees with every other one.
                 for mailbox, order in (first, (first, 'worker.c')), (f'{first}.second', ('worker.c', first)):
                     self.assertEqual([start(example, mailbox) for example in order], ['', ''], order)
@@ -260,7 +261,7 @@ class Installed(Case):
         self.assertEqual(self.run_example('request.c', self.name, 'abc', 'hello'), '3 bytes\n5 bytes\n')
 
     def test_example_libuv(self):
-        self.cluster.cli('mailbox create', self.name)
+        self.cluster.cli('mailbox create --dead-letter ""', self.name)
         self.cluster.cli('publish', self.name, 'no request')
         server = self.start_example('libuv.c', self.name)
         self.assertEqual(self.run_example('request.c', self.name, *['abc', 'hello'] * 10), '3 bytes\n5 bytes\n' * 10)
@@ -286,7 +287,7 @@ class Installed(Case):
         self.assertEqual([child for child in children if os.path.exists(f'/proc/{child}')], [])
 
     def test_example_handles(self):
-        self.cluster.cli('mailbox create --max-deliveries 3', self.name)
+        self.cluster.cli('mailbox create --max-deliveries 3 --dead-letter ""', self.name)
         self.cluster.cli('publish', self.name, 'no number', '12')
         program = self.start_example('handles.cpp', self.name, stderr=subprocess.STDOUT)
         harness.until(lambda: (state := self.subscription())['dropped'] == state['acked'] == 1)
