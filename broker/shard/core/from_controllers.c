@@ -11,6 +11,7 @@
 #include "base/minmax.h"
 #include "base/search.h"
 #include "base/xalloc.h"
+#include "mailbox/lifetime.h"
 #include "model/consumer_timeout.h"
 #include "peering/replication.h"
 #include "shard/core/core.h"

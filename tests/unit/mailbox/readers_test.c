@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Readers: their starts, their credit, and what they wait for. */
 #include "mailbox/dispatcher.h"
+#include "mailbox/lifetime.h"
 #include "mailbox/readers.h"
 
 #include <criterion/criterion.h>
