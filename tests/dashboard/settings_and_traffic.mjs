@@ -89,9 +89,8 @@ async function aPolicyHasTheSameFields(page) {
     const creation = await unfold(page, 'New policy');
     await submit(creation, { name: 'cap', pattern: '^tasks$', 'max-messages': '50000', 'max-deliveries': '4', definition: 'queue-mode=lazy' },
         'Show the impact', 'queue-mode has no effect');
-    await creation.getByText('it will drop the oldest messages').waitFor();
     await submit(creation, {}, 'Create', 'Created.');
-    await expectSettings('tasks', { max_messages: 50000, max_deliveries: 4 });
+    await expectSettings('tasks', { max_messages: 50000, max_deliveries: 4, overflow: 'reject' });
     await page.getByRole('row').filter({ hasText: /max-messages\s*50000/ }).getByRole('link').click();
     const editor = form(page, 'Change the policy');
     await submit(editor, { 'max-deliveries': '' }, 'Show the impact', 'changes 1 mailbox');
