@@ -556,6 +556,18 @@ STORY(metadata, a_rule_limits_the_mailboxes_that_match_it, formed(3)) {
     cr_expect_eq(fixture_apply(m, &update, NULL).code, ERR_OK);
 }
 
+/* A node that has not yet learnt of the cluster's level sends no names, and the table's defaults. */
+STORY(metadata, a_creation_without_names_accepts_a_new_default, formed(3)) {
+    struct placing p = fixture_placing(3, three);
+    struct command c = {.type = COMMAND_MAILBOX_CREATE,
+                        .mailbox_create = {.name = "q", .count = 1, .placing = &p, .has_names = true}};
+    settings_default(&c.mailbox_create.settings);
+    c.mailbox_create.settings.route = ROUTE_KEY;
+    cr_assert_eq(fixture_apply(m, &c, NULL).code, ERR_OK);
+    cr_expect_eq(create_with_bytes(m, "q", 0), ERR_OK);
+    cr_expect_eq(create_with_bytes(m, "q", 600), ERR_EXISTS);
+}
+
 static enum err create_temporary(struct metadata *m, const char *name, enum durability durability,
                                  uint64_t bytes, const char *replaces) {
     struct placing p = fixture_placing(3, three);
