@@ -72,7 +72,8 @@ class Silent(Case):
         self.assertEqual(worker.stdout.readline(), 'job\n')
 
     def test_a_total_outage_costs_no_queue_and_no_attempt(self):
-        self.cluster = self.start(3, network=self.net)
+        """Silent peers look like a broken network, so by default the node would close its AMQP client."""
+        self.cluster = self.start(3, {'amqp': {'close_when_cut_off': '0s'}}, network=self.net)
         node, cluster = self.cluster['n3'], self.cluster
         names = [self.mailbox_elsewhere(node, options) for options in ('--max-deliveries 1', '--auto-delete', '')]
         channel = node.pika().channel()
