@@ -102,6 +102,37 @@ static void queues_forward_refused(struct apply *a) {
     }
 }
 
+/* ---- to STORED_SAFE_DEFAULTS ---- */
+
+/* An update that has turned the back-off off counts as a named 0. */
+static void name_missing_backoff(struct declaration *d) {
+    bool was_updated = d->chosen & SETTINGS_RETRY_BACKOFF;
+    bool has_policy = settings_from_policies(d) & SETTINGS_RETRY_BACKOFF;
+    if (was_updated && !has_policy && !d->has_names && !d->own.retry_min)
+        declaration_set_named(d, declaration_named(d) | settings_rows_of(SETTINGS_RETRY_BACKOFF));
+}
+
+/* Gives each mailbox the derived settings of that level, and changes no other setting. */
+static void mailboxes_take_safe_defaults(struct apply *a) {
+    const struct metadata_mailbox *b;
+    for (uint64_t after = 0; (b = metadata_mailbox_next(a->m, after)); after = b->id) {
+        const struct policy *policies[POLICY_LAYERS];
+        struct mailbox_settings derived, next = b->settings;
+        struct declaration d;
+        mailbox_declaration(b, &d);
+        name_missing_backoff(&d);
+        policies_named(a->m, b->name, &d, policies);
+        struct declaration scratch = d;
+        settings_in_force(policies, b->name, &scratch, &derived);
+        SETTINGS_FOREACH_DERIVED(row) {
+            if (row->level == STORED_SAFE_DEFAULTS)
+                setting_copy(row, &next, &derived);
+        }
+        if (!settings_equal(&next, &b->settings))
+            mailbox_put(a, &metadata_slot_named(a->m, b->name)->mailbox, &d, &next);
+    }
+}
+
 /* ---- all migrations ---- */
 
 static bool is_crossed(uint32_t step, uint32_t from, uint32_t to) {
@@ -124,4 +155,6 @@ void migrate_to_level(struct apply *a, uint32_t level) {
         streams_take_caps(a);
     if (is_crossed(STORED_FORWARDING_SETTING, from, level))
         queues_forward_refused(a);
+    if (is_crossed(STORED_SAFE_DEFAULTS, from, level))
+        mailboxes_take_safe_defaults(a);
 }

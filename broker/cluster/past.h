@@ -48,5 +48,6 @@ PAST_RULE(past_forwards_refused, STORED_FORWARDING_SETTING)
 PAST_RULE(past_marks_all_updates, STORED_UPDATED_FIELDS)
 PAST_RULE(past_release_renumbers_crashes, STORED_RELEASED_CRASHES)
 PAST_RULE(past_has_owner_runs, STORED_OWNER_RUNS)
+PAST_RULE(past_has_safe_defaults, STORED_SAFE_DEFAULTS)
 
 #endif

@@ -19,7 +19,8 @@ enum {
     STORED_FORWARDING_SETTING = 8,
     STORED_ORDER_SETTING = 9,
     STORED_REJECTING_POLICIES = 10,
-    STORED_NAMED_SETTINGS = 10 /* the rows that a creation or an update names */
+    STORED_NAMED_SETTINGS = 10, /* the rows that a creation or an update names */
+    STORED_SAFE_DEFAULTS = 10
 };
 
 #endif

@@ -61,6 +61,8 @@ struct queue_choices {
 /* Unknown arguments are ignored, as in RabbitMQ. */
 struct wrong_argument queue_settings(const struct queue_declaration *q, struct mailbox_settings *out);
 struct queue_choices queue_choices(struct arguments arguments);
+/* Returns which of SETTINGS_RETRY_BACKOFF and SETTINGS_ISOLATE_RETRIES the arguments name, even as off. */
+uint32_t queue_names_retries(struct arguments arguments, bool of_policy);
 /* Whether x-dispatch names this mode. */
 bool queue_asks_for_dispatch(struct arguments arguments, enum dispatch mode);
 /* Returns the promises (setting_bit) that a queue's record asks for, but that the queue lacks. A release from
