@@ -22,6 +22,7 @@ enum { PUBLISH_ID_BYTES_MAX = 255 };
 static struct publish {
     struct cli *cli;
     const char *name, *exchange, *file, *key, *id;
+    const char *at_duration; /* the value of --at, if that is no time */
     struct headers_arg headers;
     int64_t delay_ms, at_us, ttl_ms;
     bool lines, strip, delay_given, at_given, ttl_given, numbered;
@@ -209,6 +210,9 @@ static int check(struct publish *p, const struct positionals *args) {
                           MR_KEY_BYTES_MAX);
     if (p->delay_given && p->at_given)
         return args_wrong(p->cli, "--at", "cannot be combined with --delay");
+    if (p->at_duration)
+        return args_wrong(p->cli, "--at", "expected a time like 2026-01-31T12:00Z; for a duration, use --delay %s",
+                          p->at_duration);
     if (p->delay_ms > SETTINGS_SPAN_MAX_US / USEC_MS || p->at_us - wall_us() > SETTINGS_SPAN_MAX_US)
         return args_wrong(p->cli, p->at_given ? "--at" : "--delay", "expected a delay of at most 10 years");
     if (p->ttl_given && (!p->ttl_ms || p->ttl_ms > SETTINGS_SPAN_MAX_US / USEC_MS))
@@ -223,9 +227,8 @@ static int check(struct publish *p, const struct positionals *args) {
 
 static bool parse_at(void *out, const char *value) {
     struct publish *p = out;
-    usec_t ago;
-    if (duration_parse(value, &ago))
-        cli_warn(p->cli, "--at %s means that long ago, so now; for a later time, use --delay", value);
+    usec_t duration;
+    p->at_duration = duration_parse(value, &duration) ? value : NULL;
     return moment_parse(value, &p->at_us);
 }
 
