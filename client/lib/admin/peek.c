@@ -12,7 +12,7 @@
 #include "client/lib/core/details.h"
 #include "model/status/states.h"
 
-enum { READ_PAGE_MESSAGES = 4096 };
+enum { READ_PAGE_MESSAGES = 4096, PEEK_WHOLE = -1 };
 
 struct peek {
     mr_client *client;
@@ -200,11 +200,10 @@ static bool means_history(const mr_mailbox_info *m, const char *subscription) {
     return true;
 }
 
-int peek_from(mr_client *c, const char *mailbox, const char *subscription, bool scheduled, struct proxy_place from,
-              uint32_t count, uint32_t payload_bytes, struct gaps *gaps, int64_t timeout_ms,
-              const mr_peeked_list **list, mr_error *error) {
-    struct peek p = {.client = c, .timeout_ms = timeout_ms, .start = from, .gaps = gaps};
-    uint32_t first = scheduled ? 0 : from.partition;
+/* A `payload_bytes` of PEEK_WHOLE cuts nothing. */
+static int peek_list(struct peek p, const char *mailbox, const char *subscription, bool scheduled, uint32_t count,
+                     int64_t payload_bytes, const mr_peeked_list **list, mr_error *error) {
+    uint32_t first = scheduled ? 0 : p.start.partition;
     const mr_mailbox_info *info;
     if (argument_check(list, "list", error) != MR_OK)
         return MR_EINVALID;
@@ -213,7 +212,8 @@ int peek_from(mr_client *c, const char *mailbox, const char *subscription, bool 
     p.what.scheduled = scheduled;
     p.what.stored = code == MR_OK && !scheduled && means_history(info, p.what.subscription);
     p.what.messages = count;
-    p.what.bytes = payload_bytes;
+    p.what.whole = payload_bytes == PEEK_WHOLE;
+    p.what.bytes = p.what.whole ? 0 : (uint32_t)payload_bytes;
     /* always ask the first one: it reports an unknown subscription */
     for (uint32_t i = first; code == MR_OK && p.what.messages && i < info->partitions_count; i++) {
         if (i == first || scheduled || has_messages(info->partitions[i], p.what.subscription))
@@ -235,6 +235,20 @@ int peek_from(mr_client *c, const char *mailbox, const char *subscription, bool 
     return code;
 }
 
+int peek_from(mr_client *c, const char *mailbox, const char *subscription, bool scheduled, struct proxy_place from,
+              uint32_t count, uint32_t payload_bytes, struct gaps *gaps, int64_t timeout_ms,
+              const mr_peeked_list **list, mr_error *error) {
+    struct peek p = {.client = c, .timeout_ms = timeout_ms, .start = from, .gaps = gaps};
+    return peek_list(p, mailbox, subscription, scheduled, count, payload_bytes, list, error);
+}
+
+int peek_whole(mr_client *c, const char *mailbox, const char *subscription, bool scheduled, const mr_peeked *from,
+               struct gaps *gaps, int64_t timeout_ms, const mr_peeked_list **list, mr_error *error) {
+    struct peek p = {.client = c, .timeout_ms = timeout_ms, .gaps = gaps};
+    p.start = (struct proxy_place){from->partition, from->offset, from->due_us};
+    return peek_list(p, mailbox, subscription, scheduled, 1, PEEK_WHOLE, list, error);
+}
+
 int mr_mailbox_peek(mr_client *c, const char *mailbox, const char *subscription, uint32_t count,
                     uint32_t payload_bytes, int64_t timeout_ms, const mr_peeked_list **list,
                     mr_error *error) {
@@ -246,13 +260,6 @@ int mr_mailbox_peek_scheduled(mr_client *c, const char *mailbox, uint32_t count,
                               int64_t timeout_ms, const mr_peeked_list **list, mr_error *error) {
     return peek_from(c, mailbox, NULL, true, (struct proxy_place){0}, count, payload_bytes, NULL, timeout_ms, list,
                      error);
-}
-
-int internal_mailbox_peek(mr_client *c, const char *mailbox, const char *subscription, bool scheduled, uint32_t count,
-                          uint32_t payload_bytes, struct gaps *gaps, int64_t timeout_ms, const mr_peeked_list **list,
-                          mr_error *error) {
-    return peek_from(c, mailbox, subscription, scheduled, (struct proxy_place){0}, count, payload_bytes, gaps,
-                     timeout_ms, list, error);
 }
 
 /* Reads each partition from its offset up to where it ends now, and advances the offsets. */
