@@ -56,7 +56,7 @@ static bool awaits_gateway(const mr_client *c) {
 }
 
 static void await_publishes(mr_client *c, usec_t deadline) {
-    publisher_flush(c, deadline, NULL);
+    publisher_flush(c, deadline);
 }
 
 static void free_modules(mr_client *c) {

@@ -63,7 +63,7 @@ static void *worker_thread(void *arg) {
 int workers_spawn(mr_consumer *k, mr_error *error) {
     do {
         pthread_t thread;
-        int rc = thread_spawn(worker_thread, k, &thread);
+        int rc = thread_spawn_for_program(worker_thread, k, &thread);
         if (rc != 0) {
             k->ended = NULL; /* the program gets no consumer */
             return error_set(error, MR_EIO, TEXT_NO_THREAD, strerror(rc));

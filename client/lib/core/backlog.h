@@ -14,6 +14,7 @@ struct flush {
     struct flush *prev, *next;
     uint32_t round;
     uint64_t left;             /* items that it waits for */
+    uint64_t reported;         /* publishing: the failures that flushes had reported when this one began */
     struct callback *callback; /* NULL: a thread waits */
 };
 

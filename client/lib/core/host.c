@@ -27,13 +27,18 @@ static sigset_t signals_block(void) {
     return before;
 }
 
-int thread_spawn(void *(*run)(void *), void *arg, pthread_t *thread) {
+int thread_spawn_for_program(void *(*run)(void *), void *arg, pthread_t *thread) {
     NO_CANCEL;
-    sigset_t before = signals_block();
     int rc = pthread_create(thread, NULL, run, arg);
-    pthread_sigmask(SIG_SETMASK, &before, NULL);
     if (rc == 0)
         pthread_setname_np(*thread, "mailroom");
+    return rc;
+}
+
+int thread_spawn(void *(*run)(void *), void *arg, pthread_t *thread) {
+    sigset_t before = signals_block();
+    int rc = thread_spawn_for_program(run, arg, thread);
+    pthread_sigmask(SIG_SETMASK, &before, NULL);
     return rc;
 }
 

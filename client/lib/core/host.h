@@ -21,6 +21,8 @@ int host_start(mr_error *error);
 /* Start a thread with a name and with all signals blocked except those of faults. Returns 0 or an errno
  * value. */
 int thread_spawn(void *(*run)(void *), void *arg, pthread_t *thread);
+/* The same with the caller's signal mask, for the program's jobs: the commands that they start inherit it. */
+int thread_spawn_for_program(void *(*run)(void *), void *arg, pthread_t *thread);
 
 /* pthread_cancel has no effect between these two calls, which nest. The client's lock and each wait use them.
  * A public function that reaches another cancellation point (close, poll, getrandom, a callback) begins with

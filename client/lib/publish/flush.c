@@ -1,13 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
-/* Waits for the messages that were accepted earlier. */
+/* Waits for the messages that were accepted earlier, and reports those that have failed unseen. */
 #include <stdlib.h>
 
 #include "base/xalloc.h"
 #include "client/lib/publish/publish_private.h"
 
-static int flush_result(const mr_client *c, const struct flush *f, mr_error *error) {
+static void publisher_flush_begin(mr_client *c, struct flush *f) {
+    flush_begin(&c->publishing->backlog, f);
+    f->reported = c->publishing->reported;
+}
+
+static int flush_result(mr_client *c, const struct flush *f, mr_error *error) {
     if (!f->left)
-        return MR_OK;
+        return publisher_report_failures(c, f->reported, error);
     return error_set(error, MR_ETIMEOUT, "timed out waiting for receipts: %s", waiting_for(c, NULL));
 }
 
@@ -29,14 +34,15 @@ void flushes_check(mr_client *c, usec_t now) {
     }
 }
 
-int publisher_flush(mr_client *c, usec_t deadline, mr_error *error) {
-    struct flush f;
-    flush_begin(&c->publishing->backlog, &f);
-    while (f.left && steady_wait(&c->changed, &c->lock, deadline)) {
+static void flush_wait(mr_client *c, struct flush *f, usec_t deadline) {
+    publisher_flush_begin(c, f);
+    while (f->left && steady_wait(&c->changed, &c->lock, deadline)) {
     }
-    int code = flush_result(c, &f, error);
-    flush_end(&c->publishing->backlog, &f);
-    return code;
+    flush_end(&c->publishing->backlog, f);
+}
+
+void publisher_flush(mr_client *c, usec_t deadline) {
+    flush_wait(c, &(struct flush){0}, deadline);
 }
 
 int mr_client_flush(mr_client *c, int64_t timeout_ms, mr_error *error) {
@@ -45,7 +51,9 @@ int mr_client_flush(mr_client *c, int64_t timeout_ms, mr_error *error) {
     if (code != MR_OK)
         return code;
     client_lock(c);
-    code = publisher_flush(c, deadline, error);
+    struct flush f;
+    flush_wait(c, &f, deadline);
+    code = flush_result(c, &f, error);
     client_unlock(c);
     return code;
 }
@@ -62,7 +70,7 @@ int mr_client_flush_async(mr_client *c, int64_t timeout_ms, mr_done done, void *
         code = error_set(error, MR_EBUSY, "too many flushes in progress, at most %d", CLIENT_CALLS_MAX);
     } else {
         struct flush *f = xmalloc(sizeof *f);
-        flush_begin(&c->publishing->backlog, f);
+        publisher_flush_begin(c, f);
         f->callback = callback_copy(&callback);
         c->publishing->flushes++;
         client_wake(c, f->left ? callback.until : 0);

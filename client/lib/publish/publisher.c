@@ -88,22 +88,37 @@ void notice_publish_failed(mr_client *c, const char *target, const mr_error *err
     error_set(&detail, error->code, "%s: %s", target, error->text);
     detail.advice = error->advice;
     client_lock(c);
-    if (!c->publishing->unseen++)
+    if (!c->publishing->unseen)
         c->publishing->first_unseen = detail;
-    c->publishing->unseen_maybe |= detail.advice == MR_MAYBE;
+    if (c->publishing->unseen == c->publishing->reported)
+        c->publishing->first_unreported = detail;
+    c->publishing->unseen++;
+    if (detail.advice == MR_MAYBE)
+        c->publishing->first_unseen.advice = c->publishing->first_unreported.advice = MR_MAYBE;
     client_unlock(c);
     notice_run(c, MR_NOTICE_PUBLISH_FAILED, &detail);
 }
 
-int publisher_unseen_error(const mr_client *c, mr_error *error) {
-    if (!c->publishing->unseen)
+static int failures_error(uint64_t count, const mr_error *first, mr_error *error) {
+    if (!count)
         return MR_OK;
-    error_set(error, c->publishing->first_unseen.code,
-              "%" PRIu64 " message%s without a callback failed, first for %s", c->publishing->unseen,
-              c->publishing->unseen == 1 ? "" : "s", c->publishing->first_unseen.text);
+    error_set(error, first->code, "%" PRIu64 " message%s without a callback failed, first for %s", count,
+              count == 1 ? "" : "s", first->text);
     if (error)
-        error->advice = c->publishing->unseen_maybe ? MR_MAYBE : c->publishing->first_unseen.advice;
-    return c->publishing->first_unseen.code;
+        error->advice = first->advice;
+    return first->code;
+}
+
+int publisher_unseen_error(const mr_client *c, mr_error *error) {
+    return failures_error(c->publishing->unseen, &c->publishing->first_unseen, error);
+}
+
+int publisher_report_failures(mr_client *c, uint64_t reported, mr_error *error) {
+    mr_error first = c->publishing->first_unreported;
+    if (first.code == MR_ETIMEOUT) /* from a flush, that code asks the program to wait longer */
+        first.code = MR_EUNAVAILABLE;
+    c->publishing->reported = c->publishing->unseen;
+    return failures_error(c->publishing->unseen - reported, &first, error);
 }
 
 int mr_client_blocked(mr_client *c) {

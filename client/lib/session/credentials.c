@@ -220,8 +220,15 @@ int credentials_open(mr_client *c, const char *path, const char *text, char **se
     return code;
 }
 
-int credentials_reload(mr_client *c, mr_error *error) {
-    return c->sessions->credentials.path ? take_file(c, c->sessions->credentials.path, NULL, error) : MR_OK;
+void credentials_reload(mr_client *c) {
+    struct credentials *k = &c->sessions->credentials;
+    mr_error cause, detail;
+    bool was_unusable = k->is_unusable;
+    k->is_unusable = k->path && take_file(c, k->path, NULL, &cause) != MR_OK;
+    if (!k->is_unusable || was_unusable)
+        return;
+    error_set(&detail, cause.code, "going on with the last good credentials: %s", cause.text);
+    notice_push(c, MR_NOTICE_CREDENTIALS_KEPT, &detail);
 }
 
 void credentials_end(mr_client *c) {

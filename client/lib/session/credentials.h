@@ -26,6 +26,7 @@ struct credentials {
     struct user told; /* by the gateway, without keys; its name is "" until then */
     bool told_stored; /* the node has reached no majority since its start */
     bool told_of_node;
+    bool is_unusable;    /* the file, when it was read last */
     bool expelled;       /* a gateway has ended the session because of its login */
     bool doubted;        /* a gateway wants to check the password again, and none has admitted it since */
     bool for_remote;     /* sent as Hello.for_remote */
@@ -38,8 +39,9 @@ struct credentials {
 /* Take the credentials from the text or the file; without either, from $MAILROOM_CREDENTIALS. *servers is
  * malloc'ed if they name some. */
 int credentials_open(mr_client *c, const char *path, const char *text, char **servers, mr_error *error);
-/* Read the file again, because it may change while the client runs. After an error, nothing has changed. */
-int credentials_reload(mr_client *c, mr_error *error);
+/* Read the file again, because it may change while the client runs. After an error, nothing has changed, and
+ * the program gets a notice. */
+void credentials_reload(mr_client *c);
 /* Compute `secret` from the password, without waiting.
  *   MR_EBUSY     a thread works on it, and wakes the client when it is done: call again then
  *   MR_ENOMEMORY, MR_EIO   there is no memory or thread for it */

@@ -63,7 +63,12 @@ static void name_target(struct redrive *r, const mr_message *m) {
              mr_message_partition(m), (unsigned long long)mr_message_offset(m), r->target, cause.text);
 }
 
-/* A message that is freed without an ack stays where it is. */
+/* A message without an ack stays where it is, and loses no attempt. */
+static void let_go(mr_message *m) {
+    mr_release(m);
+    mr_message_free(m);
+}
+
 static void await_receipts(struct redrive *r) {
     for (size_t i = 0; i < r->count; i++) {
         mr_error *error = r->error.code ? NULL : &r->error;
@@ -73,7 +78,7 @@ static void await_receipts(struct redrive *r) {
         } else if (error) {
             name_target(r, r->flying[i].message);
         }
-        mr_message_free(r->flying[i].message);
+        let_go(r->flying[i].message);
     }
     r->count = 0;
 }
@@ -186,7 +191,7 @@ static void move(struct redrive *r, mr_message *m) {
                   " or x-death: name the target mailbox",
                   (unsigned long long)mr_message_offset(m));
     if (r->error.code || publish(r, m) != MR_OK)
-        mr_message_free(m);
+        let_go(m);
     if (other)
         await_receipts(r);
 }
@@ -222,7 +227,7 @@ static void move_all(struct redrive *r, uint64_t most) {
     if (!r->error.code && r->passed_count)
         report_passed(r, "");
     while (r->passed_count)
-        mr_message_free(r->passed[--r->passed_count]);
+        let_go(r->passed[--r->passed_count]);
 }
 
 static bool options_read(struct redrive *r, const mr_redrive_options *given) {
