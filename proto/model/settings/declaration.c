@@ -12,7 +12,7 @@
 enum { PART_OWN = 1, PART_IGNORED = 2, PART_TYPED = 4, PART_NAMED = 8 };
 enum { SAID_DROP = 1, SAID_STRATEGY = 2, SAID_AT_LEAST_ONCE = 4, SAID_LOCATOR_SHIFT = 3 };
 /* Among the parts; no bytes follow for them. */
-enum { FLAG_EXACT_OVERFLOW = 32, FLAG_KNOWS_UPDATES = 64, FLAG_LOWEST_COUNTS = 128 };
+enum { FLAG_NEW = 16, FLAG_EXACT_OVERFLOW = 32, FLAG_KNOWS_UPDATES = 64, FLAG_LOWEST_COUNTS = 128 };
 
 static bool write_text(struct arguments arguments, char out[DECLARATION_TEXT_BYTES_MAX + 1]) {
     char *text = arguments_json_text(arguments);
@@ -130,6 +130,8 @@ void declaration_encode(const struct declaration *d, const struct mailbox_settin
         parts |= PART_TYPED;
     if (d->has_names)
         parts |= PART_NAMED;
+    if (d->is_new)
+        parts |= FLAG_NEW;
     if (d->knows_updates)
         parts |= FLAG_KNOWS_UPDATES;
     if (d->has_exact_overflow)
@@ -162,6 +164,7 @@ bool declaration_decode(const void *data, size_t size, const struct mailbox_sett
         return true;
     uint8_t parts = decode_u8(&d);
     out->lowest_counts = parts & FLAG_LOWEST_COUNTS;
+    out->is_new = parts & FLAG_NEW;
     out->knows_updates = parts & FLAG_KNOWS_UPDATES;
     out->has_exact_overflow = parts & FLAG_EXACT_OVERFLOW;
     out->chosen = (uint32_t)decode_varint(&d);

@@ -31,6 +31,7 @@ struct declaration {
      * record of a mailbox from an earlier level has no names. */
     uint64_t named;
     bool has_names;
+    bool is_new; /* created from STORED_SAFE_DEFAULTS on: see take_safe_defaults in settings_in_force.c */
     bool typed;                 /* the arguments are recorded */
     struct arguments arguments; /* declaration_decode does not check them */
     struct queue_choices said;  /* by the arguments */
