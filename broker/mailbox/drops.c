@@ -275,6 +275,7 @@ static void report_unsubscribed(struct dispatcher *d, const struct entry *e) {
     notify(d, &drop);
 }
 
+/* Such a batch is refused, unless it was scheduled or restored, or the last subscription has just ended. */
 static void report_unwanted(struct dispatcher *d, const struct entry *e) {
     struct batch_header h;
     if (d->queues_count || settings_retain(&d->ledger->settings))
@@ -282,7 +283,7 @@ static void report_unwanted(struct dispatcher *d, const struct entry *e) {
     batch_read_header(body_head(e->body), &h);
     if (h.version == BATCH_VERSION_MERGED || h.flags & BATCH_FLAG_SCHEDULED)
         return;
-    notify(d, &(struct mailbox_drop){.cause = DROPPED_UNSUBSCRIBED,
+    notify(d, &(struct mailbox_drop){.cause = DROPPED_UNROUTABLE,
                                      .messages = h.count,
                                      .sample = {.known = true, .offset = h.base_offset, .body = e->body}});
 }

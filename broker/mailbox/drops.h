@@ -19,7 +19,6 @@ enum drop_cause {
     DROPPED_OVERFLOW,
     DROPPED_PURGED,
     DROPPED_DELETED,      /* with their subscription or mailbox */
-    DROPPED_UNSUBSCRIBED, /* published to a mailbox that has neither subscriptions nor retention */
     DROP_CAUSES
 };
 

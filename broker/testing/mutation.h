@@ -103,6 +103,7 @@
     X(gap_reported, "a gap that the gateway's own resending causes is not reported: publishers get errors at a failover") \
     /* deduplication and order */ \
     X(duplicates_taken, "a sequence is stored once: a retried message is stored twice") \
+    X(unbound_mailbox_confirms, "a mailbox that stores nothing refuses publishes: a receipt for nothing") \
     X(gaps_taken, "a batch is refused until the one named in `after` is stored: the order of a producer is lost") \
     X(producers_not_in_checkpoint, "checkpoints contain the producers' sequences: a retried message is stored twice") \
     X(marks_not_in_checkpoint, "checkpoints contain delivery numbers: outdated tokens are accepted again") \

@@ -30,10 +30,9 @@ static int create(struct cli *cli, char **argv) {
 /* before: the mailbox with the subscription. */
 static void report_deletion(const struct cli *cli, const mr_mailbox_info *before, const char *name) {
     uint64_t unsettled = 0;
-    bool was_last = false, uncounted = false;
+    bool uncounted = false;
     for (size_t i = 0; i < before->partitions_count; i++) {
         const mr_partition_info *p = before->partitions[i];
-        was_last |= p->subscriptions_count == 1;
         uncounted |= p->no_reply || !state_is(p->state, STATE_OK);
         for (size_t k = 0; k < p->subscriptions_count; k++) {
             const mr_subscription_state *s = p->subscriptions[k];
@@ -46,9 +45,6 @@ static void report_deletion(const struct cli *cli, const mr_mailbox_info *before
                  unsettled == 1 ? "" : "s");
     if (uncounted)
         cli_warn(cli, "a partition could not count the subscription's messages; they are removed too");
-    const struct mailbox_settings s = internal_in_force(before->declared);
-    if (was_last && !settings_retain(&s))
-        cli_warn(cli, "mailbox '%s' now has no subscription and no --retain, so it keeps no message", before->name);
 }
 
 static int delete (struct cli *cli, char **argv) {

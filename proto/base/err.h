@@ -85,6 +85,7 @@ enum err err_set(struct err_detail *detail, enum err code, const char *format, .
 #define TEXT_BAD_PARTITIONS  "%u partitions, expected 1 to %d"
 #define TEXT_LARGE_BATCH     "the batch is larger than this gateway accepts"
 #define TEXT_NO_MAILBOX      "mailbox '%.140s' not found"
+#define TEXT_UNBOUND         "has neither a subscription nor retention, so it stores nothing"
 #define TEXT_NO_SUBSCRIPTION "mailbox '%.100s' has no subscription '%.100s'"
 #define TEXT_NO_NODE         "node '%.64s' not found"
 #define TEXT_OTHER_CLUSTER   "wrong cluster: the peer belongs to cluster '%s', this node to '%s'"

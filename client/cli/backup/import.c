@@ -143,24 +143,16 @@ static void warn_of_drops(const struct importer *im) {
     mr_info_free(mailbox);
 }
 
-/* Without subscriptions and retention, a mailbox confirms messages and forgets them. */
 static int check_mailbox(struct importer *im) {
     const mr_mailbox_info *mailbox;
-    const mr_subscription_list *list = NULL;
     mr_error error;
     if (mr_mailbox_show(im->cli->client, im->mailbox, MR_TIMEOUT_DEFAULT, &mailbox, &error) != MR_OK)
         return cli_fail(im->cli, &error);
     const struct mailbox_settings settings = internal_in_force(mailbox->declared);
-    if (!settings_retain(&settings))
-        mr_subscriptions(im->cli->client, im->mailbox, MR_TIMEOUT_DEFAULT, &list, NULL);
-    if (list && !list->count)
-        cli_warn(im->cli, "mailbox '%s' has no subscription and no --retain, so it keeps no message",
-                 im->mailbox);
     if (im->skips_known && !mailbox->settings->dedup_window_ms)
         cli_warn(im->cli, "mailbox '%s' has no --dedup-window, so it knows no ids", im->mailbox);
     im->drops_oldest = settings_drop_oldest(&settings);
     im->removed_before = removed_from(mailbox);
-    mr_info_free(list);
     mr_info_free(mailbox);
     return EXIT_DONE;
 }

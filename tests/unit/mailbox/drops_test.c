@@ -16,7 +16,7 @@ static void on_drop(const struct mailbox_drop *drop) {
         [DROPPED_EXHAUSTED] = "exhausted", [DROPPED_UNROUTABLE] = "unroutable",
         [DROPPED_REJECTED] = "rejected",   [DROPPED_EXPIRED] = "expired",
         [DROPPED_OVERFLOW] = "overflow",   [DROPPED_PURGED] = "purged",
-        [DROPPED_DELETED] = "deleted",     [DROPPED_UNSUBSCRIBED] = "unsubscribed"};
+        [DROPPED_DELETED] = "deleted"};
     const struct drop_sample *s = &drop->sample;
     size_t at = strlen(reports);
     cr_assert(s->index || s->body || !s->known, "the sample's batch can be read");
@@ -131,7 +131,7 @@ STORY(drops, without_a_subscription, DROPS(.settings = {0})) {
     world_turn(w);
     REPORTED("deleted 2 (0 exhausted), offset 0\n");
     world_publish_next(w, 3);
-    REPORTED("unsubscribed 3 (0 exhausted), offset 2\n");
+    REPORTED("unroutable 3 (0 exhausted), offset 2\n");
 }
 
 STORY(drops, the_end_of_retention_is_none, DROPS(.settings = {.no_default = true, .retain_time = USEC_S})) {
