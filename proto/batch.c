@@ -470,6 +470,12 @@ void batch_finish_refusing(struct batch_builder *b, const struct batch_header *p
     set_version(b, BATCH_VERSION_REFUSING);
 }
 
+void batch_finish_directed(struct batch_builder *b, const struct batch_header *published, uint64_t subscription) {
+    batch_finish(b, &published->producer, published->sequence, subscription, published->published,
+                 published->flags);
+    set_version(b, BATCH_VERSION_DIRECTED);
+}
+
 void batch_finish_placed(struct batch_builder *b, const struct producer_id *producer, uint64_t sequence,
                          uint64_t after, int64_t first_time) {
     batch_finish(b, producer, sequence, after, first_time, BATCH_FLAG_RESTORED | BATCH_FLAG_ANY_ID);

@@ -44,6 +44,9 @@
  * A REFUSING batch is a published one whose messages did not all fit into the mailbox. The leader has moved those
  * to its end, and `after` is their number. They are dying from the start.
  *
+ * A DIRECTED batch is a published one for a single subscription, and the leader has set `after` to that
+ * subscription's id. The other subscriptions never have its messages.
+ *
  * A publish is valid if magic and version are known, `size` equals the number of bytes, the checksum is
  * right, `count` messages fill it exactly, sequence > after, and no header name is empty. batch_check
  * names the rule that a batch violates. The client writes `size` and `crc`; they are in the first 32
@@ -68,6 +71,7 @@ enum {
     BATCH_VERSION_MERGED = 3, /* only by leaders: batch_parts.h */
     BATCH_VERSION_PLACED = 4,
     BATCH_VERSION_REFUSING = 5, /* only by leaders */
+    BATCH_VERSION_DIRECTED = 6, /* only by leaders */
     BATCH_PLACED_BITS = 62,   /* of its offsets and times */
     BATCH_MAGIC = 0x4d42,
     BATCH_MESSAGES_MAX = 65536,
@@ -207,6 +211,8 @@ void batch_finish_placed(struct batch_builder *b, const struct producer_id *prod
                          uint64_t after, int64_t first_time);
 /* The same for a refusing batch, which takes the place of the published one with this header. */
 void batch_finish_refusing(struct batch_builder *b, const struct batch_header *published, uint32_t refused);
+/* The same for a directed batch. */
+void batch_finish_directed(struct batch_builder *b, const struct batch_header *published, uint64_t subscription);
 void batch_builder_free(struct batch_builder *b);
 /* Empties the builder. A large batch is not copied. */
 struct body *batch_builder_body(struct batch_builder *b);

@@ -104,6 +104,7 @@
     /* deduplication and order */ \
     X(duplicates_taken, "a sequence is stored once: a retried message is stored twice") \
     X(unbound_mailbox_confirms, "a mailbox that stores nothing refuses publishes: a receipt for nothing") \
+    X(directed_to_all, "a batch for one subscription reaches no other: a redrive repeats finished work") \
     X(gaps_taken, "a batch is refused until the one named in `after` is stored: the order of a producer is lost") \
     X(producers_not_in_checkpoint, "checkpoints contain the producers' sequences: a retried message is stored twice") \
     X(marks_not_in_checkpoint, "checkpoints contain delivery numbers: outdated tokens are accepted again") \

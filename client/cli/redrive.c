@@ -10,6 +10,7 @@ struct options {
     uint64_t most;
     bool unverified, dry_run, allow_drops;
     struct declared_names names;
+    json_t *stayed; /* NULL: no message has stayed */
 };
 
 static void print_origins(const mr_origin_list *list, struct declared_names *names, FILE *out) {
@@ -42,6 +43,13 @@ static const char *hint(const struct options *o, const mr_error *error) {
     return "";
 }
 
+static void note_stayed(void *options, uint64_t messages, const mr_error *why) {
+    struct options *o = options;
+    print_line(stderr, "mailroom mailbox redrive: %" PRIu64 " stayed; %s%s", messages, why->text,
+               hint(o, why));
+    json_add_stayed(&o->stayed, messages, why);
+}
+
 /* trusted: NULL without --unverified. */
 static int move(struct cli *cli, struct options *o, const mr_origin_list *trusted) {
     const char *names[MR_ORIGINS_MAX];
@@ -51,16 +59,18 @@ static int move(struct cli *cli, struct options *o, const mr_origin_list *truste
                               .to = o->to,
                               .origins = names,
                               .most = o->most,
-                              .flags = o->allow_drops ? MR_REDRIVE_ALLOW_DROPS : 0};
+                              .flags = o->allow_drops ? MR_REDRIVE_ALLOW_DROPS : 0,
+                              .stayed = note_stayed,
+                              .ctx = o};
     for (size_t i = 0; trusted && i < trusted->count; i++)
         names[how.origins_count++] = trusted->origins[i]->mailbox;
     if (!trusted || (!o->dry_run && agreed(trusted)))
         mr_mailbox_redrive_with(cli->client, o->from, &how, MR_TIMEOUT_DEFAULT, &moved, &error);
-    if (error.code)
-        print_line(stderr, "mailroom mailbox redrive: %s%s", error.text, hint(o, &error));
+    if (error.code && !o->stayed)
+        print_line(stderr, "mailroom mailbox redrive: %s", error.text);
     if (cli->json)
-        json_print(json_pack("{s:I, s:o*, s:o*}", "moved", (json_int_t)moved, "origins",
-                             trusted ? json_origins(trusted, &o->names) : NULL, "error",
+        json_print(json_pack("{s:I, s:O*, s:o*, s:o*}", "moved", (json_int_t)moved, "stayed", o->stayed,
+                             "origins", trusted ? json_origins(trusted, &o->names) : NULL, "error",
                              error.code ? json_error(&error) : NULL));
     else
         printf("moved %" PRIu64 " message%s\n", moved, moved == 1 ? "" : "s");
@@ -93,18 +103,19 @@ static int run(struct cli *cli, char **argv) {
         print_origins(origins, &o.names, o.dry_run && !cli->json ? stdout : stderr);
     code = move(cli, &o, origins);
     mr_info_free(origins);
+    json_decref(o.stayed);
     declared_names_free(&o.names);
     return code;
 }
 
 const struct command command_mailbox_redrive = {
     "mailbox redrive", "NAME [--to MAILBOX | --unverified [--dry-run]] [--count N] [--allow-drops]",
-    "move dead letters back to the mailboxes in which they died\n"
+    "move dead letters back to the mailboxes and subscriptions in which they died\n"
     "Takes the messages that are ready now, and keeps their bodies, keys and headers. Each is\n"
-    "removed only after its copy is stored. Stops at a message that it cannot move. If the command\n"
-    "is killed, some messages may be in both mailboxes. Messages whose origin no broker has recorded\n"
-    "stay: those that were published or imported here.\n"
-    "  --to MAILBOX  move them to this mailbox; also works for messages that never died\n"
+    "removed only after its copy is stored. If the command is killed, some messages may be in both\n"
+    "mailboxes. A message that cannot move stays, and the command says why. Messages whose origin no\n"
+    "broker has recorded stay too: those that were published or imported here.\n"
+    "  --to MAILBOX  move them to all subscriptions of this mailbox, also those that never died\n"
     "  --unverified  also trust the header mailroom-dead-mailbox, or x-death of messages from RabbitMQ\n"
     "                (within their virtual host). Any publisher can set these, so it lists the\n"
     "                targets first; on a terminal, it asks before it moves anything\n"
@@ -113,7 +124,6 @@ const struct command command_mailbox_redrive = {
     "  --allow-drops\n"
     "                go on even if a target would drop messages. A target drops its oldest ones\n"
     "                when it is full and has drop-oldest, or at the size limit of its retention.\n"
-    "                It drops the moved ones if it has neither a subscription nor retention.\n"
-    "                They are also lost if they die there at once, and no mailbox keeps their\n"
-    "                dead letters\n",
+    "                The moved ones are lost if they die there at once, and no mailbox keeps\n"
+    "                their dead letters\n",
     run};

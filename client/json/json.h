@@ -36,6 +36,8 @@ json_t *json_users(const mr_user_list *list);
 json_t *json_user(const mr_user *user);
 json_t *json_explanation(const mr_explanation *explanation, struct declared_names *names);
 json_t *json_origins(const mr_origin_list *list, struct declared_names *names);
+/* For mr_redrive_options.stayed. `list` points to a json_t *, which stays NULL until there is a cause. */
+void json_add_stayed(void *list, uint64_t messages, const mr_error *why);
 json_t *json_deaths(const char *node, const mr_death_list *list);
 json_t *json_message(const mr_message *message);
 json_t *json_peeked(const char *mailbox,

@@ -238,6 +238,13 @@ json_t *json_explanation(const mr_explanation *e, struct declared_names *names) 
     return all;
 }
 
+void json_add_stayed(void *list, uint64_t messages, const mr_error *why) {
+    json_t **all = list;
+    if (!*all)
+        *all = json_array();
+    json_array_append_new(*all, json_pack("{s:I, s:o}", "messages", (json_int_t)messages, "error", json_error(why)));
+}
+
 json_t *json_origins(const mr_origin_list *list, struct declared_names *names) {
     json_t *all = json_array();
     for (size_t i = 0; i < list->count; i++) {

@@ -69,9 +69,11 @@ async function aMailboxCanBeChanged(page) {
     await page.getByRole('button', { name: 'Pause' }).waitFor();
     await page.getByLabel('Target').fill('emials');
     await page.getByLabel('At most').fill('1');
+    page.once('dialog', dialog => dialog.accept());
     await press(page, 'Redrive');
     await page.locator('.failed').filter({ hasText: 'emials' }).waitFor();
     await page.getByLabel('Target').fill('emails');
+    page.once('dialog', dialog => dialog.accept());
     await press(page, 'Redrive');
     await page.getByText('Moved 1 message.').waitFor();
 
@@ -168,6 +170,7 @@ async function declaredNamesAreShownAndFound(page) {
     await row(page, 'dead\\u202e').getByRole('link').click();
     await page.getByRole('heading', { name: 'dead\\u202e in <b>shop' }).waitFor();
     await page.getByLabel('Target').fill(queue);
+    page.once('dialog', dialog => dialog.accept());
     await press(page, 'Redrive');
     await page.getByText('Moved 1 message.').waitFor();
     await mailroom(...host, 'policy', 'set', 'short', '^dead', '--ttl', '1h');

@@ -24,11 +24,21 @@ async function trustedOrigins(path) {
     return origins.map(o => o.mailbox);
 }
 
+// Says how many messages have moved before a failure, and why the others have stayed.
+function partlyMoved(error) {
+    if (error.value?.moved === undefined)
+        throw error;
+    const causes = error.value.stayed?.map(({ messages, error: { text } }) => `${messages} stayed; ${text}.`) ?? [error.message];
+    throw new Error([`Moved ${plural(error.value.moved, 'message')}.`, ...causes].join(' '));
+}
+
 async function redrive(path, vhost, fields) {
     const to = fields.to.trim();
+    if (to && !window.confirm(`Move the messages to ${to}, wherever they died? They lose their origins, and every subscription there gets them.`))
+        return '';
     const { moved } = await post(`${path}/redrive`, { to: to || undefined, count: Number(fields.most) || undefined,
         vhost: vhost === '/' || to.startsWith('vh.') ? undefined : vhost,
-        trust: fields.unverified && !to ? await trustedOrigins(path) : undefined });
+        trust: fields.unverified && !to ? await trustedOrigins(path) : undefined }).catch(partlyMoved);
     return `Moved ${plural(moved, 'message')}.`;
 }
 
@@ -50,7 +60,7 @@ export const Actions = ({ path, mailbox, may }) => html`<div class="actions">
         <${Lines} label="Headers" name="headers" />
     <//>`}
     ${may.redrive && html`<${Action} title="Move messages" label="Redrive" run=${fields => redrive(path, mailbox.vhost, fields)}>
-        <p>Move the waiting messages to another mailbox.</p>
+        <p>Send dead letters back to where they died, or move the waiting messages to another mailbox.</p>
         <${Field} label="Target" name="to" placeholder="where each one died" />
         <${Field} label="At most" name="most" type="number" min="1" max="100000" placeholder="100000" />
         <${Choice} label="Unverified origins" name="unverified" options=${[['', 'stay here'], ['ask', 'list them, then move']]} />

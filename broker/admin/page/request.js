@@ -31,7 +31,7 @@ async function answered(method, path, input) {
     });
     const { error, value } = reply;
     if (error)
-        throw new Error(`${error.text}${value?.moved ? ` (after ${value.moved} were moved)` : ''}`, { cause: error.code });
+        throw Object.assign(new Error(error.text, { cause: error.code }), { value });
     return reply;
 }
 

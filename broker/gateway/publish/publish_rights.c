@@ -27,3 +27,10 @@ enum err rights_publish(const struct session *s, const char *exchange, const cha
                  exchange);
     return bound ? ERR_OK : map_lacks(&s->gateway->map);
 }
+
+/* The other subscriptions miss the messages, as if the user had acked them there. The right to consume from a
+ * stream does not cover its subscriptions. */
+enum err rights_direct(const struct session *s, const struct map_mailbox *box, char text[ERR_DETAIL_BYTES]) {
+    enum user_action needed = box->settings.stream ? MAY_MANAGE : MAY_CONSUME;
+    return rights_on_mailbox(s, needed, box->name, text) ? ERR_OK : rights_refusal(s);
+}

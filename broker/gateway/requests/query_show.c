@@ -128,6 +128,7 @@ static void reply_show(struct gateway *g, struct partition_query *q, const struc
     turn_doing(g->loop, "mailbox show", s ? s->name : NULL);
     rewrite_settings(box, &settings);
     m.request = q->client_request;
+    m.cluster_level = g->map.level;
     m.mailbox_show = &show;
     show.name = (char *)(uintptr_t)box->name;
     show.mailbox_id = box->id;

@@ -27,9 +27,11 @@ static bool text_read(const struct batch_field *headers, size_t count, const cha
 bool origin_read(const struct batch_field *headers, size_t count, struct origin *out) {
     char name[ROUTE_NAME_BYTES];
     struct encoder head = {0};
-    out->mailbox[0] = out->queue[0] = 0;
+    out->mailbox[0] = out->subscription[0] = out->queue[0] = 0;
     if (text_read(headers, count, ORIGIN_HEADER, name) && name_valid(name)) {
         name_copy(out->mailbox, name);
+        if (text_read(headers, count, DEAD_PREFIX "subscription", name) && name_valid(name))
+            name_copy(out->subscription, name);
         return true;
     }
     for (size_t i = 0; i < count; i++)

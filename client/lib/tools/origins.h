@@ -10,8 +10,9 @@
 #define ORIGIN_HEADER DEAD_PREFIX "mailbox"
 
 struct origin {
-    char mailbox[NAME_BYTES_MAX + 1]; /* "": none, or not resolved */
-    char queue[ROUTE_NAME_BYTES];     /* by RabbitMQ's headers, which nobody vouches for; "": none */
+    char mailbox[NAME_BYTES_MAX + 1];      /* "": none, or not resolved */
+    char subscription[NAME_BYTES_MAX + 1]; /* "": none */
+    char queue[ROUTE_NAME_BYTES];          /* by RabbitMQ's headers, which nobody vouches for; "": none */
 };
 
 /* False: the headers name neither a mailbox nor a queue. */

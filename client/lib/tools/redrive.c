@@ -1,24 +1,44 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
  * Moves dead letters back: fetch some, publish them, and ack each after its receipt. Messages to one target
- * are in flight together; a new target gets a single one first, so that little passes a message that cannot
- * move.
+ * are in flight together; a new target gets a single one first, so that few are sent in vain.
  *
- * Any publisher can set the header that names the target. So it counts only if the delivery says that a
- * broker has written it, or if the caller trusts that target. Other messages are held until the end, so that
- * those behind them can pass. RabbitMQ's header x-death is never written by a broker of this cluster.
+ * A message that cannot move stays: it is held until the end, so that those behind it can pass. After a
+ * target has refused one, its later messages stay too, and so keep their order.
+ *
+ * Any publisher can set the headers that name the target. So they count only if the delivery says that a
+ * broker has written them, or if the caller trusts that target. RabbitMQ's header x-death is never written by
+ * a broker of this cluster.
  */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/level.h"
 #include "base/minmax.h"
+#include "base/xalloc.h"
 #include "client/lib/consume/consume.h"
 #include "client/lib/publish/publish.h"
 #include "client/lib/tools/origins.h"
 #include "client/lib/tools/redrive_guard.h"
 
-enum { REDRIVE_STEP = 256, REDRIVE_STEP_BYTES = 8 << 20, PASSED_MAX = 1024, PASSED_BYTES_MAX = 32 << 20 };
+enum { REDRIVE_STEP = 256, REDRIVE_STEP_BYTES = 8 << 20, HELD_MAX = 100000, CAUSES_MAX = 1000 };
+
+enum cause_kind {
+    CAUSE_NO_ORIGIN,
+    CAUSE_UNVERIFIED,
+    CAUSE_NO_QUEUE,
+    CAUSE_TOO_LARGE,
+    CAUSE_REFUSED,
+    CAUSE_NOT_REACHED
+};
+
+struct cause { /* why messages stay */
+    enum cause_kind kind;
+    struct origin target; /* of CAUSE_REFUSED */
+    uint64_t messages;
+    mr_error error; /* of the first message */
+};
 
 struct redrive {
     mr_client *client;
@@ -26,7 +46,7 @@ struct redrive {
     mr_redrive_options options;
     int64_t timeout_ms;
     struct origin_finder finder;
-    char target[NAME_BYTES_MAX + 1]; /* of the last message */
+    struct origin target; /* of the messages in flight */
     struct redrive_guard guard;
     struct {
         mr_message *message;
@@ -34,11 +54,13 @@ struct redrive {
         usec_t deadline;
     } flying[REDRIVE_STEP];
     size_t count;
-    mr_message *passed[PASSED_MAX]; /* unverified */
-    size_t passed_count, passed_bytes;
+    mr_message **held; /* the messages that stay, without their bytes */
+    size_t held_count, held_capacity;
+    struct cause *causes;
+    size_t causes_count, causes_capacity;
     size_t largest; /* message, in bytes */
     uint64_t moved;
-    mr_error error; /* the first */
+    mr_error error; /* ends the whole redrive */
 };
 
 static void on_fetched_some(void *ctx, uint64_t ready, const mr_error *error) {
@@ -56,71 +78,158 @@ static uint64_t fetch(struct redrive *r, uint32_t most) {
     return result.offset;
 }
 
-/* An error like "the mailbox is full" does not tell which one. */
-static void name_target(struct redrive *r, const mr_message *m) {
-    mr_error cause = r->error;
-    snprintf(r->error.text, sizeof r->error.text, "cannot move message %u/%llu to '%.60s': %.130s",
-             mr_message_partition(m), (unsigned long long)mr_message_offset(m), r->target, cause.text);
+/* ---- messages that stay ---- */
+
+static bool is_same_target(const struct origin *a, const struct origin *b) {
+    return strcmp(a->mailbox, b->mailbox) == 0 && strcmp(a->subscription, b->subscription) == 0;
 }
 
-/* A message without an ack stays where it is, and loses no attempt. */
-static void let_go(mr_message *m) {
-    mr_release(m);
-    mr_message_free(m);
+/* CAUSE_REFUSED is looked up for the present target. */
+static struct cause *cause_find(struct redrive *r, enum cause_kind kind) {
+    for (size_t i = 0; i < r->causes_count; i++) {
+        struct cause *c = &r->causes[i];
+        if (c->kind == kind && (kind != CAUSE_REFUSED || is_same_target(&c->target, &r->target)))
+            return c;
+    }
+    return NULL;
 }
+
+static struct cause *cause_add(struct redrive *r, enum cause_kind kind) {
+    xgrow(&r->causes, &r->causes_capacity, r->causes_count + 1, sizeof *r->causes);
+    r->causes[r->causes_count] = (struct cause){.kind = kind, .target = r->target};
+    return &r->causes[r->causes_count++];
+}
+
+static void hold(struct redrive *r, mr_message *m, struct cause *c) {
+    c->messages++;
+    mr_message_trim(m);
+    xgrow(&r->held, &r->held_capacity, r->held_count + 1, sizeof(mr_message *));
+    r->held[r->held_count++] = m;
+}
+
+/* An error like "the mailbox is full" does not tell which one, so the text names the target. */
+static void stay(struct redrive *r, mr_message *m, enum cause_kind kind, const struct origin *target,
+                 int code, const char *why) {
+    struct cause *c = cause_find(r, kind);
+    if (!c) {
+        const char *name = target->queue[0] ? target->queue : target->mailbox;
+        bool is_named = target->subscription[0] && strcmp(target->subscription, "default") != 0;
+        char to[128] = "";
+        if (name[0])
+            snprintf(to, sizeof to, " to '%.60s%s%.40s'", name, is_named ? "/" : "",
+                     is_named ? target->subscription : "");
+        c = cause_add(r, kind);
+        error_set(&c->error, code, "cannot move message %u/%llu%s: %s", mr_message_partition(m),
+                  (unsigned long long)mr_message_offset(m), to, why);
+    }
+    hold(r, m, c);
+}
+
+static void stay_refused(struct redrive *r, mr_message *m, const mr_error *why) {
+    enum cause_kind kind = why->code == MR_ETOOLARGE ? CAUSE_TOO_LARGE : CAUSE_REFUSED;
+    stay(r, m, kind, &r->target, why->code, why->text);
+}
+
+/* Releases the messages, and tells the caller. */
+static void report_causes(struct redrive *r) {
+    uint64_t sum = 0;
+    for (size_t i = 0; i < r->held_count; i++) {
+        mr_release(r->held[i]);
+        mr_message_free(r->held[i]);
+    }
+    for (size_t i = 0; i < r->causes_count; i++) {
+        sum += r->causes[i].messages;
+        if (r->options.stayed)
+            r->options.stayed(r->options.ctx, r->causes[i].messages, &r->causes[i].error);
+    }
+    if (r->causes_count)
+        error_set(&r->error, r->causes[0].error.code, "%llu stayed; %s", (unsigned long long)sum,
+                  r->causes[0].error.text);
+}
+
+/* ---- publishing ---- */
 
 static void await_receipts(struct redrive *r) {
     for (size_t i = 0; i < r->count; i++) {
-        mr_error *error = r->error.code ? NULL : &r->error;
-        if (publish_wait(r->flying[i].waiter, MR_OK, r->flying[i].deadline, NULL, error) == MR_OK) {
-            mr_ack(r->flying[i].message);
-            r->moved++;
-        } else if (error) {
-            name_target(r, r->flying[i].message);
+        mr_message *m = r->flying[i].message;
+        mr_error why = {0};
+        if (publish_wait(r->flying[i].waiter, MR_OK, r->flying[i].deadline, NULL, &why) != MR_OK) {
+            stay_refused(r, m, &why);
+            continue;
         }
-        let_go(r->flying[i].message);
+        mr_ack(m);
+        mr_message_free(m);
+        r->moved++;
     }
     r->count = 0;
 }
 
 /* Before it asks the target again, the messages in flight must have arrived there. */
-static int reserve_capacity(struct redrive *r, const mr_message *m, const struct outgoing *o) {
-    mr_error why = {0};
-    int code = redrive_guard_reserve(&r->guard, r->target, o, &why);
-    if (code == MR_EFULL || code == MR_EUNSAFE) {
-        await_receipts(r);
-        if (r->error.code)
-            return r->error.code;
-        code = redrive_guard_look_and_reserve(&r->guard, r->target, o, &why);
-    }
-    if (code != MR_OK) {
-        r->error = why;
-        name_target(r, m);
-    }
-    return code;
+static int reserve_capacity(struct redrive *r, const struct outgoing *o, mr_error *why) {
+    int code = redrive_guard_reserve(&r->guard, r->target.mailbox, o, why);
+    if (code != MR_EFULL && code != MR_EUNSAFE)
+        return code;
+    await_receipts(r);
+    if (cause_find(r, CAUSE_REFUSED))
+        return error_set(why, MR_ECANCELLED, "an earlier message was refused");
+    return redrive_guard_look_and_reserve(&r->guard, r->target.mailbox, o, why);
 }
 
-static int publish(struct redrive *r, mr_message *m) {
+/* A plain publish reaches the only subscription of a mailbox, and needs no right to consume. */
+static bool is_only_subscription(const mr_mailbox_info *m, const char *name) {
+    bool found = false;
+    for (size_t i = 0; i < m->partitions_count; i++) {
+        const struct partition_status *p = internal_partition(m, i);
+        for (size_t k = 0; k < p->subscriptions_count; k++) {
+            if (strcmp(p->subscriptions[k]->name, name) != 0)
+                return false;
+            found = true;
+        }
+    }
+    return found;
+}
+
+static int choose_subscription(struct redrive *r, struct entry *e, mr_error *why) {
+    const char *name = r->target.subscription;
+    const struct view_mailbox *shown = view_show(&r->guard.view, r->target.mailbox, why);
+    if (!shown)
+        return why->code;
+    if (!shown->info) {
+        *why = shown->absence;
+        return why->code;
+    }
+    bool may_direct = info_response(shown->info)->cluster_level >= GATE_DIRECTED_BATCHES;
+    if (may_direct && !is_only_subscription(shown->info, name))
+        e->only_for = batch_key_hash(name, strlen(name));
+    return MR_OK;
+}
+
+/* The copy has no id, so no target takes it for a repeat. */
+static int publish(struct redrive *r, mr_message *m, mr_error *why) {
     struct batch_field fields[BATCH_HEADERS_MAX];
     struct outgoing o;
     mr_publication p = {.struct_size = sizeof p, .priority = mr_message_priority(m)};
+    if (strcmp(r->target.mailbox, mr_message_mailbox(m)) == 0)
+        return error_set(why, MR_EINVALID, "it is there already, and would only lose its origin");
     p.payload = mr_message_payload(m, &p.payload_size);
     p.key = mr_message_key(m, &p.key_size);
-    if (outgoing_read(r->client, &p, r->timeout_ms, 0, &o, &r->error) != MR_OK)
-        return r->error.code;
+    if (outgoing_read(r->client, &p, r->timeout_ms, 0, &o, why) != MR_OK)
+        return why->code;
     for (size_t i = 0, count = batch_fields(delivered_view(m), fields); i < count; i++)
         if (fields[i].name_size < strlen(DEAD_PREFIX) ||
             memcmp(fields[i].name, DEAD_PREFIX, strlen(DEAD_PREFIX)) != 0)
             o.headers[o.headers_count++] = fields[i];
-    if (reserve_capacity(r, m, &o) != MR_OK)
-        return r->error.code;
+    if (reserve_capacity(r, &o, why) != MR_OK)
+        return why->code;
+    if (r->target.subscription[0] && choose_subscription(r, &o.entry, why) != MR_OK)
+        return why->code;
     struct waiter *w = waiter_new();
     o.entry.published = publish_waited;
     o.entry.ctx = w;
     o.entry.never_drops = !r->guard.may_drop;
     o.entry.is_moved = true;
     client_lock(r->client);
-    int code = router_publish(r->client, NULL, r->target, &o, &r->error);
+    int code = router_publish(r->client, NULL, r->target.mailbox, &o, why);
     client_unlock(r->client);
     if (code != MR_OK)
         return publish_wait(w, code, 0, NULL, NULL);
@@ -130,104 +239,117 @@ static int publish(struct redrive *r, mr_message *m) {
     return MR_OK;
 }
 
-/* ---- messages that stay ---- */
-
-static bool origin_of(const mr_message *m, struct origin *out) {
-    struct batch_field fields[BATCH_HEADERS_MAX];
-    return origin_read(fields, batch_fields(delivered_view(m), fields), out);
+static void move_to(struct redrive *r, mr_message *m, const struct origin *target) {
+    mr_error why = {0};
+    bool other = strcmp(target->mailbox, r->target.mailbox) != 0 || !r->moved;
+    if (!is_same_target(target, &r->target))
+        await_receipts(r);
+    r->target = *target;
+    struct cause *refusal = cause_find(r, CAUSE_REFUSED);
+    if (refusal)
+        hold(r, m, refusal);
+    else if (publish(r, m, &why) != MR_OK)
+        stay_refused(r, m, &why);
+    if (other)
+        await_receipts(r);
 }
 
-static bool is_trusted(struct redrive *r, const mr_message *m, struct origin *o) {
+/* ---- choosing the target ---- */
+
+static bool is_trusted(const struct redrive *r, const mr_message *m, const struct origin *o) {
     if (!delivered_is_unverified(m) && !o->queue[0])
         return true;
-    if (o->queue[0] && r->options.origins_count && origin_resolve(&r->finder, o, &r->error) != MR_OK)
-        return false;
-    for (size_t i = 0; o->mailbox[0] && i < r->options.origins_count; i++)
+    for (size_t i = 0; i < r->options.origins_count; i++)
         if (r->options.origins[i] && strcmp(r->options.origins[i], o->mailbox) == 0)
             return true;
     return false;
 }
 
-static void report_passed(struct redrive *r, const char *more) {
-    const mr_message *m = r->passed[0];
-    struct origin origin;
-    mr_error ignored;
-    origin_of(m, &origin);
-    bool nowhere =
-        origin.queue[0] && origin_resolve(&r->finder, &origin, &ignored) == MR_OK && !origin.mailbox[0];
-    error_set(&r->error, MR_EINVALID,
-              "%zu%s with an unverified origin not moved, such as message %u/%llu from '%.60s': %s",
-              r->passed_count, more, mr_message_partition(m), (unsigned long long)mr_message_offset(m),
-              origin.queue[0] ? origin.queue : origin.mailbox,
-              nowhere ? "found no such queue in this virtual host; create it, or name the target mailbox"
-                      : "name the target mailbox, or allow unverified origins");
+static void move_back(struct redrive *r, mr_message *m) {
+    struct batch_field fields[BATCH_HEADERS_MAX];
+    struct origin o;
+    mr_error why;
+    if (!origin_read(fields, batch_fields(delivered_view(m), fields), &o))
+        stay(r, m, CAUSE_NO_ORIGIN, &o, MR_EINVALID,
+             "it has no valid header " ORIGIN_HEADER " or x-death; name the target mailbox");
+    else if (o.queue[0] && origin_resolve(&r->finder, &o, &why) != MR_OK)
+        stay(r, m, CAUSE_NO_QUEUE, &o, why.code, why.text);
+    else if (!o.mailbox[0])
+        stay(r, m, CAUSE_NO_QUEUE, &o, MR_EINVALID,
+             "found no such queue in this virtual host; create it, or name the target mailbox");
+    else if (!is_trusted(r, m, &o))
+        stay(r, m, CAUSE_UNVERIFIED, &o, MR_EINVALID,
+             "its origin is unverified; name the target mailbox, or allow unverified origins");
+    else
+        move_to(r, m, &o);
 }
-
-static void pass(struct redrive *r, mr_message *m) {
-    r->passed[r->passed_count++] = m;
-    r->passed_bytes += delivered_view(m)->bytes;
-    if (r->passed_count == PASSED_MAX || r->passed_bytes > PASSED_BYTES_MAX)
-        report_passed(r, " or more");
-}
-
-/* ---- moving ---- */
 
 static void move(struct redrive *r, mr_message *m) {
-    struct origin origin;
-    const char *target = r->options.to ? r->options.to : origin.mailbox;
-    if (delivered_view(m)->bytes > r->largest)
-        r->largest = delivered_view(m)->bytes;
-    if (!r->options.to && origin_of(m, &origin) && !is_trusted(r, m, &origin)) {
-        pass(r, m);
-        return;
-    }
-    bool other = strcmp(target, r->target) != 0;
-    if (other)
-        await_receipts(r);
-    name_copy(r->target, target);
-    if (!r->error.code && !target[0])
-        error_set(&r->error, MR_EINVALID,
-                  "the message at offset %llu has no valid header " ORIGIN_HEADER
-                  " or x-death: name the target mailbox",
-                  (unsigned long long)mr_message_offset(m));
-    if (r->error.code || publish(r, m) != MR_OK)
-        let_go(m);
-    if (other)
-        await_receipts(r);
+    r->largest = MAX(r->largest, delivered_view(m)->bytes);
+    if (r->options.to)
+        move_to(r, m, &r->target);
+    else
+        move_back(r, m);
+}
+
+/* ---- all messages ---- */
+
+static uint64_t handled(const struct redrive *r) {
+    return r->moved + r->held_count;
+}
+
+/* Returns how many messages are ready afterwards. */
+static uint64_t move_some(struct redrive *r, uint64_t most) {
+    uint64_t step = MIN(r->largest ? REDRIVE_STEP_BYTES / r->largest + 1 : 1, REDRIVE_STEP);
+    uint64_t before = handled(r);
+    mr_message *m;
+    step = MIN(step, most);
+    uint64_t ready = fetch(r, (uint32_t)step);
+    redrive_guard_outdate(&r->guard);
+    while (step-- && !r->error.code && mr_consumer_next(r->consumer, 0, &m, NULL) == MR_OK)
+        move(r, m);
+    await_receipts(r);
+    if (!r->error.code) /* with dispatch by key, the next messages wait for these acks */
+        mr_consumer_flush(r->consumer, r->timeout_ms, &r->error);
+    if (!r->error.code && handled(r) > before &&
+        !ready) /* messages return if their lease ends before their turn */
+        ready = fetch(r, 0);
+    return ready;
+}
+
+/* Why no further message can be tried; NULL: the redrive goes on. */
+static const char *obstacle(const struct redrive *r, bool advances) {
+    if (r->held_count >= HELD_MAX || r->causes_count >= CAUSES_MAX)
+        return "too many messages before them cannot move";
+    if (advances)
+        return NULL;
+    if (r->held_count)
+        return "they wait behind messages with the same key that cannot move";
+    return "the messages are not delivered: the subscription is paused, or they belong to another consumer";
 }
 
 static void move_all(struct redrive *r, uint64_t most) {
     uint64_t ready = fetch(r, 0), total = ready;
-    while (!r->error.code && r->moved < most && r->moved + r->passed_count < total && ready) {
-        uint64_t before = r->moved + r->passed_count;
-        uint64_t step = MIN(r->largest ? REDRIVE_STEP_BYTES / r->largest + 1 : 1, REDRIVE_STEP);
-        mr_message *m;
-        step = MIN(step, MIN(total - before, most - r->moved));
-        ready = fetch(r, (uint32_t)step);
-        redrive_guard_outdate(&r->guard);
-        while (step-- && !r->error.code && mr_consumer_next(r->consumer, 0, &m, NULL) == MR_OK)
-            move(r, m);
-        await_receipts(r);
-        if (!r->error.code) /* with dispatch by key, the next messages wait for these acks */
-            mr_consumer_flush(r->consumer, r->timeout_ms, &r->error);
-        bool advanced = r->moved + r->passed_count > before;
-        if (!r->error.code && advanced && !ready) /* messages return if their lease ends before their turn */
-            ready = fetch(r, 0);
-        if (r->error.code || advanced || !ready)
-            continue;
-        if (r->passed_count) /* the others wait behind their keys */
-            report_passed(r, " or more");
+    bool advances = true;
+    while (!r->error.code && r->moved < most && handled(r) < total && ready) {
+        uint64_t before = handled(r);
+        struct cause *of_all = r->options.to ? cause_find(r, CAUSE_REFUSED) : NULL;
+        if (of_all) {
+            of_all->messages += total - before;
+            return;
+        }
+        if (obstacle(r, advances))
+            error_set(&r->error, MR_EUNAVAILABLE, "%s", obstacle(r, advances));
         else
-            error_set(
-                &r->error, MR_EUNAVAILABLE,
-                "%llu messages are not delivered: the subscription is paused, or they belong to another "
-                "consumer",
-                (unsigned long long)ready);
+            ready = move_some(r, MIN(total - before, most - r->moved));
+        advances = handled(r) > before;
     }
-    if (!r->error.code && r->passed_count)
-        report_passed(r, "");
-    while (r->passed_count)
-        let_go(r->passed[--r->passed_count]);
+    if (!r->error.code || !total)
+        return;
+    struct cause *rest = cause_add(r, CAUSE_NOT_REACHED);
+    rest->messages = total - handled(r);
+    rest->error = r->error;
+    r->error = (mr_error){0};
 }
 
 static bool options_read(struct redrive *r, const mr_redrive_options *given) {
@@ -236,6 +358,14 @@ static bool options_read(struct redrive *r, const mr_redrive_options *given) {
            flags_check(o->flags, MR_REDRIVE_ALLOW_DROPS, "flags", &r->error) == MR_OK &&
            (!o->to || name_check("mailbox", o->to, &r->error) == MR_OK) &&
            (!o->origins_count || argument_check(o->origins, "origins", &r->error) == MR_OK);
+}
+
+static void run(struct redrive *r) {
+    r->guard.view = (struct cluster_view){.client = r->client, .timeout_ms = r->timeout_ms};
+    r->guard.may_drop = r->options.flags & MR_REDRIVE_ALLOW_DROPS;
+    name_copy(r->target.mailbox, r->options.to ? r->options.to : "");
+    move_all(r, r->options.most ? r->options.most : UINT64_MAX);
+    report_causes(r);
 }
 
 int mr_mailbox_redrive_with(mr_client *client, const char *from, const mr_redrive_options *options,
@@ -247,14 +377,14 @@ int mr_mailbox_redrive_with(mr_client *client, const char *from, const mr_redriv
         .struct_size = sizeof passive, .flags = MR_CONSUMER_PASSIVE, .renew_ms = INT64_MAX};
     if (options_read(&r, options) && consumer_open_with(client, from, &passive, SUBSCRIBE_ONLY_MOVES,
                                                         timeout_ms, &r.consumer, &r.error) == MR_OK) {
-        r.guard.view = (struct cluster_view){.client = client, .timeout_ms = timeout_ms};
-        r.guard.may_drop = r.options.flags & MR_REDRIVE_ALLOW_DROPS;
-        move_all(&r, r.options.most ? r.options.most : UINT64_MAX);
+        run(&r);
         mr_consumer_close(r.consumer, timeout_ms, r.error.code ? NULL : &r.error);
         redrive_guard_settle(&r.guard);
     }
     redrive_guard_free(&r.guard);
     free(r.finder.known);
+    free(r.held);
+    free(r.causes);
     if (moved)
         *moved = r.moved;
     if (error)

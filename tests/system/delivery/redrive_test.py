@@ -55,7 +55,7 @@ class Redrive(harness.Case):
         self.assertIn('keeps no message', result['error']['text'])
         self.assertEqual(self.post('redrive')[0], 409)
         self.cluster.cli(f'mailbox update {self.work} --retain 1h')
-        self.assertEqual(self.redrive(), (0, {'moved': 1}))
+        self.assertEqual(self.redrive(f'--to {self.work}'), (0, {'moved': 1}))
 
     def test_a_time_to_live_of_zero_needs_consent(self):
         with self.cluster['n1'].pika() as connection:
@@ -201,22 +201,32 @@ class Redrive(harness.Case):
             self.assertFalse(long.done())
             self.do('mailbox delete @.dead')
 
-    def test_no_message_passes_one_that_is_refused(self):
-        self.cluster.cli(f'mailbox update {self.work} --max-bytes 3000B')
-        bodies = ['first', 'second', 'x' * 4000, *map(str, range(50))]
-        for options in '', '--allow-drops':
-            for name in self.dead, self.work:
-                self.cluster.cli('mailbox purge', name)
+    def test_a_message_that_is_too_large_blocks_no_other(self):
+        bodies = ['first', 'second', 'x' * 9000, *map(str, range(20))]
+        for overflow, options in ('reject', ''), ('reject', '--allow-drops'), ('drop-oldest', ''):
+            self.do(f'mailbox update @.work --max-bytes 8000B --overflow {overflow}', 'mailbox purge @.dead',
+                    'mailbox purge @.work')
             self.cluster.cli('publish', self.dead, *bodies)
-            self.assertEqual(self.redrive(f'--to {self.work} {options}')[1]['moved'], 2)
-            self.assertEqual(self.bodies(self.work), bodies[:2])
+            result = self.redrive(f'--to {self.work} {options}')[1]
+            self.assertEqual((result['moved'], result['error']['code']), (22, 'TOO_LARGE'))
+            self.assertEqual(self.bodies(self.work), bodies[:2] + bodies[3:])
+
+    def test_no_message_passes_one_that_finds_its_target_full(self):
+        self.do('mailbox update @.work --max-bytes 3000B')
+        bodies = ['x' * 2000, 'y' * 2000, *map(str, range(5))]
+        for options in '', '--allow-drops':
+            self.do('mailbox purge @.dead', 'mailbox purge @.work')
+            self.cluster.cli('publish', self.dead, *bodies)
+            result = self.redrive(f'--to {self.work} {options}')[1]
+            self.assertEqual((result['moved'], result['stayed'][0]['messages']), (1, 6))
+            self.assertEqual(self.bodies(self.work), bodies[:1])
 
     def test_forged_ones_stay_and_block_no_other(self):
         self.cluster.cli(f'publish {self.dead} planted --count 600 {FORGED}')
         self.die(FORGED)
         code, result = self.redrive()
         self.assertEqual((code, result['moved']), (1, 1))
-        self.assertIn("600 with an unverified origin not moved, such as message 0/0 from 'victim'",
+        self.assertIn("600 stayed; cannot move message 0/0 to 'victim': its origin is unverified",
                       result['error']['text'])
         harness.until(lambda: self.ready() == [600, 1, 0], 'the planted messages to be ready again')
 
