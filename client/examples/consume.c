@@ -1,43 +1,20 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
  * Consumes a mailbox until interrupted. A message is acked when its work is done. If the work fails,
- * the message is delivered again a second later, and rejected at the third attempt (it moves to the
- * dead-letter mailbox "failed").
+ * the message is delivered again a second later, and rejected at the third attempt (it moves to
+ * MAILBOX.aside).
  *
  *     consume MAILBOX
  */
 #include <mailroom.h>
 #include <signal.h>
 #include <stdio.h>
-#include <string.h>
 
 static volatile sig_atomic_t stop;
 
 static void on_signal(int number) {
     (void)number;
     stop = 1;
-}
-
-static void on_notice(void *ctx, int kind, const mr_error *detail) {
-    (void)ctx;
-    if (kind == MR_NOTICE_SETTINGS_IGNORED)
-        fprintf(stderr, "%s\n", detail->text);
-}
-
-/* A mailbox that exists keeps its settings. So all programs of a mailbox ask for the same ones, and may start
- * in any order. */
-static int create_mailboxes(mr_client *client, const char *jobs, mr_error *error) {
-    const mr_setting settings[] = {
-        {"retry-backoff", "100ms..1m"},
-        {"max-deliveries", "4"},
-        {"dead-letter", "failed"},
-        {"isolate-retries", "10s"}, /* a job that crashes the program takes no others with it */
-    };
-    size_t count = sizeof settings / sizeof *settings;
-    int code = mr_mailbox_ensure(client, "failed", NULL, MR_TIMEOUT_DEFAULT, error);
-    if (code != MR_OK || strcmp(jobs, "failed") == 0)
-        return code;
-    return mr_mailbox_ensure_with(client, jobs, settings, count, MR_TIMEOUT_DEFAULT, error);
 }
 
 /* Replace this with the work of your program. */
@@ -61,12 +38,11 @@ int main(int argc, char **argv) {
     if (argc != 2)
         return fprintf(stderr, "usage: consume MAILBOX\n"), 2;
     mr_error error;
-    mr_client_options notices = {.struct_size = sizeof notices, .notice = on_notice};
     mr_client *client;
     mr_consumer *consumer;
     signal(SIGINT, on_signal); /* the library leaves signals to the program */
-    if (mr_client_open(&notices, &client, &error) != MR_OK ||
-        create_mailboxes(client, argv[1], &error) != MR_OK ||
+    if (mr_client_open(NULL, &client, &error) != MR_OK ||
+        mr_mailbox_ensure(client, argv[1], NULL, MR_TIMEOUT_DEFAULT, &error) != MR_OK ||
         mr_consumer_open(client, argv[1], NULL, MR_TIMEOUT_DEFAULT, &consumer, &error) != MR_OK)
         return fprintf(stderr, "%s\n", error.text), 1;
     while (!stop) {

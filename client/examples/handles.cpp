@@ -3,8 +3,8 @@
  * The library in C++: handles that close themselves, and errors as exceptions. It prints the square of the
  * number in each message, until SIGTERM or SIGINT.
  *
- * With MR_CONSUMER_FREE_NACKS, an exception that unwinds past a message counts as a failed attempt, so the
- * mailbox's back-off and max-deliveries apply. Never let an exception leave a callback of the library.
+ * An exception that unwinds past a message frees it, which counts as a failed attempt: the message comes
+ * again after a back-off. Never let an exception leave a callback of the library.
  *
  *     c++ -o handles handles.cpp $(pkg-config --cflags --libs mailroom)
  *     handles MAILBOX
@@ -28,45 +28,19 @@ using Client = std::unique_ptr<mr_client, Close>;
 using Consumer = std::unique_ptr<mr_consumer, Close>; // must end before its Client
 using Message = std::unique_ptr<mr_message, Close>;
 
-void on_notice(void *, int kind, const mr_error *detail) {
-    if (kind == MR_NOTICE_SETTINGS_IGNORED)
-        std::cerr << detail->text << '\n';
-}
-
 Client open_client() {
-    mr_client_options options{};
-    options.struct_size = sizeof options;
-    options.notice = on_notice;
     mr_client *client;
     mr_error error;
-    if (mr_client_open(&options, &client, &error) != MR_OK)
+    if (mr_client_open(nullptr, &client, &error) != MR_OK)
         throw std::runtime_error(error.text);
     return Client(client);
 }
 
-// A mailbox that exists keeps its settings. So all programs of a mailbox ask for the same ones, and may start
-// in any order.
-void create_mailboxes(const Client &client, const char *jobs) {
-    const mr_setting settings[] = {
-        {"retry-backoff", "100ms..1m"},
-        {"max-deliveries", "4"},
-        {"dead-letter", "failed"},
-        {"isolate-retries", "10s"}, // a job that crashes the program takes no others with it
-    };
-    size_t count = sizeof settings / sizeof *settings;
-    mr_error error;
-    if (mr_mailbox_ensure(client.get(), "failed", nullptr, MR_TIMEOUT_DEFAULT, &error) != MR_OK ||
-        mr_mailbox_ensure_with(client.get(), jobs, settings, count, MR_TIMEOUT_DEFAULT, &error) != MR_OK)
-        throw std::runtime_error(error.text);
-}
-
 Consumer open_consumer(const Client &client, const char *mailbox) {
-    mr_consumer_options options{};
-    options.struct_size = sizeof options;
-    options.flags = MR_CONSUMER_FREE_NACKS;
     mr_consumer *consumer;
     mr_error error;
-    if (mr_consumer_open(client.get(), mailbox, &options, MR_TIMEOUT_DEFAULT, &consumer, &error) != MR_OK)
+    if (mr_mailbox_ensure(client.get(), mailbox, nullptr, MR_TIMEOUT_DEFAULT, &error) != MR_OK ||
+        mr_consumer_open(client.get(), mailbox, nullptr, MR_TIMEOUT_DEFAULT, &consumer, &error) != MR_OK)
         throw std::runtime_error(error.text);
     return Consumer(consumer);
 }
@@ -94,7 +68,6 @@ volatile std::sig_atomic_t stop;
 
 void consume(const char *mailbox) {
     Client client = open_client();
-    create_mailboxes(client, mailbox);
     Consumer consumer = open_consumer(client, mailbox);
     while (!stop) {
         Message job = next(consumer, 200);

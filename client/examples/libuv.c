@@ -21,28 +21,6 @@ struct server {
     mr_error error; /* why it has stopped */
 };
 
-static void on_notice(void *ctx, int kind, const mr_error *detail) {
-    (void)ctx;
-    if (kind == MR_NOTICE_SETTINGS_IGNORED)
-        fprintf(stderr, "%s\n", detail->text);
-}
-
-/* A mailbox that exists keeps its settings. So all programs of a mailbox ask for the same ones, and may start
- * in any order. */
-static int create_mailboxes(mr_client *client, const char *requests, mr_error *error) {
-    const mr_setting settings[] = {
-        {"retry-backoff", "100ms..1m"},
-        {"max-deliveries", "4"},
-        {"dead-letter", "failed"},
-        {"isolate-retries", "10s"}, /* a request that crashes the server takes no others with it */
-    };
-    size_t count = sizeof settings / sizeof *settings;
-    int code = mr_mailbox_ensure(client, "failed", NULL, MR_TIMEOUT_DEFAULT, error);
-    if (code != MR_OK)
-        return code;
-    return mr_mailbox_ensure_with(client, requests, settings, count, MR_TIMEOUT_DEFAULT, error);
-}
-
 static void on_timer(uv_timer_t *timer);
 
 static void turn(struct server *s) {
@@ -138,11 +116,10 @@ int main(int argc, char **argv) {
     if (argc != 2)
         return fprintf(stderr, "usage: libuv MAILBOX\n"), 2;
     struct server s = {0};
-    mr_client_options notices = {.struct_size = sizeof notices, .notice = on_notice};
     int fd, failed = 0;
     /* Calls may wait before the loop is borrowed, and after it is returned. */
-    if (mr_client_open(&notices, &s.client, &s.error) == MR_OK &&
-        create_mailboxes(s.client, argv[1], &s.error) == MR_OK &&
+    if (mr_client_open(NULL, &s.client, &s.error) == MR_OK &&
+        mr_mailbox_ensure(s.client, argv[1], NULL, MR_TIMEOUT_DEFAULT, &s.error) == MR_OK &&
         mr_consumer_open(s.client, argv[1], NULL, MR_TIMEOUT_DEFAULT, &s.requests, &s.error) == MR_OK &&
         mr_client_borrow_loop(s.client, &fd, &s.error) == MR_OK) {
         failed = serve(&s, fd);

@@ -2,41 +2,32 @@
 /*
  * A worker with 8 threads. Jobs may take longer than the mailbox's ack timeout, because the library renews
  * their leases. SIGTERM or Ctrl-C lets the running jobs finish, and leaves the others in the mailbox. Here, a
- * job begins with the number of milliseconds that it takes. One that fails four times moves to the mailbox
- * "failed".
+ * job begins with the number of milliseconds that it takes.
  *
  *     pool MAILBOX
  */
 #define _POSIX_C_SOURCE 200809L
 #include <mailroom.h>
 #include <poll.h>
+#include <semaphore.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <unistd.h>
 
 enum { THREADS = 8, STEP_MS = 50, FINISH_MS = 60000 };
 
-static void on_notice(void *ctx, int kind, const mr_error *detail) {
-    (void)ctx;
-    if (kind == MR_NOTICE_SETTINGS_IGNORED || kind == MR_NOTICE_KEYS_UNORDERED)
-        fprintf(stderr, "%s\n", detail->text);
+static sem_t stop;
+
+/* The program blocks no signal, because its jobs and their commands would inherit that. */
+static void on_signal(int number) {
+    (void)number;
+    sem_post(&stop);
 }
 
-/* A mailbox that exists keeps its settings. So all programs of a mailbox ask for the same ones, and may start
- * in any order. */
-static int create_mailboxes(mr_client *client, const char *jobs, mr_error *error) {
-    const mr_setting settings[] = {
-        {"retry-backoff", "100ms..1m"},
-        {"max-deliveries", "4"},
-        {"dead-letter", "failed"},
-        {"isolate-retries", "10s"}, /* a job that crashes the program takes no others with it */
-    };
-    size_t count = sizeof settings / sizeof *settings;
-    int code = mr_mailbox_ensure(client, "failed", NULL, MR_TIMEOUT_DEFAULT, error);
-    if (code != MR_OK)
-        return code;
-    return mr_mailbox_ensure_with(client, jobs, settings, count, MR_TIMEOUT_DEFAULT, error);
+static void on_notice(void *ctx, int kind, const mr_error *detail) {
+    (void)ctx;
+    if (kind == MR_NOTICE_KEYS_UNORDERED)
+        fprintf(stderr, "%s\n", detail->text);
 }
 
 /* Replace this with the work of your program. */
@@ -61,18 +52,17 @@ static void ended(void *ctx, const mr_error *why) {
         return;
     fprintf(stderr, "%s\n", why->text);
     *(int *)ctx = 1;
-    kill(getpid(), SIGTERM);
+    sem_post(&stop);
 }
 
 int main(int argc, char **argv) {
     if (argc != 2)
         return fprintf(stderr, "usage: pool MAILBOX\n"), 2;
     setvbuf(stdout, NULL, _IOLBF, 0);
-    sigset_t signals;
-    sigemptyset(&signals);
-    sigaddset(&signals, SIGTERM);
-    sigaddset(&signals, SIGINT);
-    sigprocmask(SIG_BLOCK, &signals, NULL);
+    struct sigaction action = {.sa_handler = on_signal, .sa_flags = SA_RESTART};
+    sem_init(&stop, 0, 0);
+    sigaction(SIGTERM, &action, NULL);
+    sigaction(SIGINT, &action, NULL);
 
     static int failed;
     mr_consumer_options options = {
@@ -81,15 +71,15 @@ int main(int argc, char **argv) {
     mr_client *client;
     mr_consumer *worker;
     mr_error error;
-    int number;
     if (mr_client_open(&notices, &client, &error) != MR_OK ||
-        create_mailboxes(client, argv[1], &error) != MR_OK ||
+        mr_mailbox_ensure(client, argv[1], NULL, MR_TIMEOUT_DEFAULT, &error) != MR_OK ||
         mr_consumer_open(client, argv[1], &options, MR_TIMEOUT_DEFAULT, &worker, &error) != MR_OK) {
         fprintf(stderr, "%s\n", error.text);
         mr_client_close(client, 0, NULL);
         return 1;
     }
-    sigwait(&signals, &number);
+    while (sem_wait(&stop) != 0) {
+    }
     if (mr_client_close(client, FINISH_MS, &error) != MR_OK) /* waits for the running jobs */
         return fprintf(stderr, "%s\n", error.text), 1;
     return failed;

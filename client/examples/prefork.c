@@ -21,28 +21,6 @@ enum { PROCESSES_MAX = 64 };
 
 static sigset_t signals; /* blocked in all processes, and taken with sigwait */
 
-static void on_notice(void *ctx, int kind, const mr_error *detail) {
-    (void)ctx;
-    if (kind == MR_NOTICE_SETTINGS_IGNORED)
-        fprintf(stderr, "%s\n", detail->text);
-}
-
-/* A mailbox that exists keeps its settings. So all programs of a mailbox ask for the same ones, and may start
- * in any order. */
-static int create_mailboxes(mr_client *client, const char *requests, mr_error *error) {
-    const mr_setting settings[] = {
-        {"retry-backoff", "100ms..1m"},
-        {"max-deliveries", "4"},
-        {"dead-letter", "failed"},
-        {"isolate-retries", "10s"}, /* a request that crashes the server takes no others with it */
-    };
-    size_t count = sizeof settings / sizeof *settings;
-    int code = mr_mailbox_ensure(client, "failed", NULL, MR_TIMEOUT_DEFAULT, error);
-    if (code != MR_OK)
-        return code;
-    return mr_mailbox_ensure_with(client, requests, settings, count, MR_TIMEOUT_DEFAULT, error);
-}
-
 static void answer(void *client, mr_consumer *consumer, mr_message *request) {
     (void)consumer;
     char text[64];
@@ -68,15 +46,14 @@ static void on_ended(void *client, const mr_error *why) {
 
 static int child_main(const char *mailbox) {
     mr_error error;
-    mr_client_options notices = {.struct_size = sizeof notices, .notice = on_notice};
     mr_client *client;
     mr_consumer *requests;
     int number;
-    if (mr_client_open(&notices, &client, &error) != MR_OK)
+    if (mr_client_open(NULL, &client, &error) != MR_OK)
         return fprintf(stderr, "%s\n", error.text), 1;
     mr_consumer_options options = {
         .struct_size = sizeof options, .consume = answer, .ctx = client, .threads = 1, .ended = on_ended};
-    if (create_mailboxes(client, mailbox, &error) == MR_OK &&
+    if (mr_mailbox_ensure(client, mailbox, NULL, MR_TIMEOUT_DEFAULT, &error) == MR_OK &&
         mr_consumer_open(client, mailbox, &options, MR_TIMEOUT_DEFAULT, &requests, &error) == MR_OK) {
         sigwait(&signals, &number);
         if (mr_consumer_error(requests, &error) == MR_OK)

@@ -12,28 +12,6 @@
 
 static atomic_int failures;
 
-static void on_notice(void *ctx, int kind, const mr_error *detail) {
-    (void)ctx;
-    if (kind == MR_NOTICE_SETTINGS_IGNORED)
-        fprintf(stderr, "%s\n", detail->text);
-}
-
-/* A mailbox that exists keeps its settings. So all programs of a mailbox ask for the same ones, and may start
- * in any order. */
-static int create_mailboxes(mr_client *client, const char *jobs, mr_error *error) {
-    const mr_setting settings[] = {
-        {"retry-backoff", "100ms..1m"},
-        {"max-deliveries", "4"},
-        {"dead-letter", "failed"},
-        {"isolate-retries", "10s"}, /* a job that crashes its worker takes no others with it */
-    };
-    size_t count = sizeof settings / sizeof *settings;
-    int code = mr_mailbox_ensure(client, "failed", NULL, MR_TIMEOUT_DEFAULT, error);
-    if (code != MR_OK)
-        return code;
-    return mr_mailbox_ensure_with(client, jobs, settings, count, MR_TIMEOUT_DEFAULT, error);
-}
-
 /* On the client's thread: must not block. */
 static void on_published(void *ctx, const mr_receipt *receipt, const mr_error *error) {
     (void)ctx;
@@ -49,10 +27,9 @@ int main(int argc, char **argv) {
     if (argc != 3)
         return fprintf(stderr, "usage: publish MAILBOX COUNT\n"), 2;
     mr_error error;
-    mr_client_options notices = {.struct_size = sizeof notices, .notice = on_notice};
     mr_client *client; /* connects to $MAILROOM_SERVER, or 127.0.0.1:7400 */
-    if (mr_client_open(&notices, &client, &error) != MR_OK ||
-        create_mailboxes(client, argv[1], &error) != MR_OK)
+    if (mr_client_open(NULL, &client, &error) != MR_OK ||
+        mr_mailbox_ensure(client, argv[1], NULL, MR_TIMEOUT_DEFAULT, &error) != MR_OK)
         return fprintf(stderr, "%s\n", error.text), 1;
     for (int i = 0; i < atoi(argv[2]); i++) {
         char payload[32];

@@ -9,28 +9,6 @@
 #include <stdio.h>
 #include <string.h>
 
-static void on_notice(void *ctx, int kind, const mr_error *detail) {
-    (void)ctx;
-    if (kind == MR_NOTICE_SETTINGS_IGNORED)
-        fprintf(stderr, "%s\n", detail->text);
-}
-
-/* A mailbox that exists keeps its settings. So all programs of a mailbox ask for the same ones, and may start
- * in any order. */
-static int create_mailboxes(mr_client *client, const char *requests, mr_error *error) {
-    const mr_setting settings[] = {
-        {"retry-backoff", "100ms..1m"},
-        {"max-deliveries", "4"},
-        {"dead-letter", "failed"},
-        {"isolate-retries", "10s"}, /* a request that crashes the server takes no others with it */
-    };
-    size_t count = sizeof settings / sizeof *settings;
-    int code = mr_mailbox_ensure(client, "failed", NULL, MR_TIMEOUT_DEFAULT, error);
-    if (code != MR_OK)
-        return code;
-    return mr_mailbox_ensure_with(client, requests, settings, count, MR_TIMEOUT_DEFAULT, error);
-}
-
 /* Ack only after the reply is stored: if this program dies in between, another one answers again. */
 static void on_replied(void *request, const mr_receipt *receipt, const mr_error *error) {
     (void)receipt;
@@ -59,12 +37,11 @@ int main(int argc, char **argv) {
     if (argc != 2)
         return fprintf(stderr, "usage: reply MAILBOX\n"), 2;
     mr_error error;
-    mr_client_options notices = {.struct_size = sizeof notices, .notice = on_notice};
     mr_client *client;
     mr_consumer *requests;
     mr_message *request;
-    if (mr_client_open(&notices, &client, &error) == MR_OK &&
-        create_mailboxes(client, argv[1], &error) == MR_OK &&
+    if (mr_client_open(NULL, &client, &error) == MR_OK &&
+        mr_mailbox_ensure(client, argv[1], NULL, MR_TIMEOUT_DEFAULT, &error) == MR_OK &&
         mr_consumer_open(client, argv[1], NULL, MR_TIMEOUT_DEFAULT, &requests, &error) == MR_OK)
         while (mr_consumer_next(requests, 60000, &request, &error) == MR_OK)
             answer(client, request);

@@ -1,35 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * A worker with retries. The cluster repeats a failed job after 0.1, 0.2 and 0.4 s, and then moves it to the
- * mailbox "failed". Here, a job is the name of a file whose lines are counted. The worker ends after a
- * minute without one.
+ * A worker with retries. The cluster repeats a failed job with growing pauses, and keeps a rejected one in
+ * MAILBOX.aside. Here, a job is the name of a file whose lines are counted. The worker ends after a minute
+ * without one.
  *
  *     worker MAILBOX
  */
 #include <mailroom.h>
 #include <stdio.h>
-
-static void on_notice(void *ctx, int kind, const mr_error *detail) {
-    (void)ctx;
-    if (kind == MR_NOTICE_SETTINGS_IGNORED)
-        fprintf(stderr, "%s\n", detail->text);
-}
-
-/* A mailbox that exists keeps its settings. So all programs of a mailbox ask for the same ones, and may start
- * in any order. */
-static int create_mailboxes(mr_client *client, const char *jobs, mr_error *error) {
-    const mr_setting settings[] = {
-        {"retry-backoff", "100ms..1m"},
-        {"max-deliveries", "4"},
-        {"dead-letter", "failed"},
-        {"isolate-retries", "10s"}, /* a job that crashes the program takes no others with it */
-    };
-    size_t count = sizeof settings / sizeof *settings;
-    int code = mr_mailbox_ensure(client, "failed", NULL, MR_TIMEOUT_DEFAULT, error);
-    if (code != MR_OK)
-        return code;
-    return mr_mailbox_ensure_with(client, jobs, settings, count, MR_TIMEOUT_DEFAULT, error);
-}
 
 /* Replace this with the work of your program. Returns how to settle the job. */
 static int work(const mr_message *job) {
@@ -55,12 +33,11 @@ int main(int argc, char **argv) {
         return fprintf(stderr, "usage: worker MAILBOX\n"), 2;
     mr_consumer_options one_at_a_time = {.struct_size = sizeof one_at_a_time, .credit = 1, .threads = 1};
     mr_error error;
-    mr_client_options notices = {.struct_size = sizeof notices, .notice = on_notice};
     mr_client *client;
     mr_consumer *jobs;
     mr_message *job;
-    if (mr_client_open(&notices, &client, &error) == MR_OK &&
-        create_mailboxes(client, argv[1], &error) == MR_OK &&
+    if (mr_client_open(NULL, &client, &error) == MR_OK &&
+        mr_mailbox_ensure(client, argv[1], NULL, MR_TIMEOUT_DEFAULT, &error) == MR_OK &&
         mr_consumer_open(client, argv[1], &one_at_a_time, MR_TIMEOUT_DEFAULT, &jobs, &error) == MR_OK) {
         while (mr_consumer_next(jobs, 60000, &job, &error) == MR_OK) {
             mr_settle_async(job, work(job), 0, NULL, NULL, NULL);

@@ -2,7 +2,9 @@
 """A C program creates a mailbox if it is missing. The manual's programs do so, and end with their consumers."""
 
 import re
+import signal
 import subprocess
+from pathlib import Path
 
 import harness
 import earlier
@@ -169,6 +171,19 @@ class Ensure(harness.Case):
         worker = self.start_page('docs/library.md', 'mailer.c')
         harness.until(lambda: self.shown('mail')['partitions'][0]['subscriptions'][0]['consumers'])
         self.expect_end_with('mail', worker)
+
+    def test_the_jobs_of_the_worker_do_not_block_sigterm(self):
+        worker = self.start_page('docs/library.md', 'mailer.c')
+        harness.until(lambda: self.shown('mail')['partitions'][0]['subscriptions'][0]['consumers'])
+
+        def threads_that_take_sigterm():
+            masks = (re.search(r'SigBlk:\s(\w+)', path.read_text())[1]
+                     for path in Path(f'/proc/{worker.pid}/task').glob('*/status'))
+            return sum(not int(mask, 16) & (1 << (signal.SIGTERM - 1)) for mask in masks)
+        harness.until(lambda: threads_that_take_sigterm() == 1 + 8, 'the main thread and the workers')
+        worker.terminate()
+        self.assertEqual(worker.wait(harness.PATIENCE), 0)
+        self.do('mailbox delete mail')
 
     def test_the_reader_creates_a_stream_and_ends_with_it(self):
         reader = self.start_page('docs/library.md', 'reader.c')

@@ -185,39 +185,6 @@ class Installed(Case):
                     self.assertRegex(program.communicate(timeout=harness.PATIENCE)[1], 'deleted|not found')
                     self.assertEqual(program.returncode, 1)
 
-    def test_the_examples_of_a_job_queue_start_in_any_order(self):
-        def consumers(mailbox):
-            return self.cluster.json('mailbox show', mailbox)['partitions'][0]['subscriptions'][0]['consumers']
-
-        def start(example, mailbox):
-            """Returns what the example has said of its settings."""
-            if example == 'publish.c':
-                return harness.run([self.example(example), mailbox, '0'], env=self.environment()).stderr
-            if example == 'request.c':
-                program = self.start_example(example, mailbox, 'abc', stderr=subprocess.PIPE)
-                harness.until(lambda: 'abc' in self.cluster.cli('mailbox peek', mailbox).stdout)
-            else:
-                program = self.start_example(example, mailbox, *([1] if example == 'prefork.c' else []),
-                                             stderr=subprocess.PIPE)
-                harness.until(lambda: consumers(mailbox))
-            program.kill()
-            said = program.stderr.read()
-            harness.until(lambda: not consumers(mailbox))
-            self.cluster.cli('mailbox purge', mailbox)
-            return said
-
-        examples = [path.name for path in EXAMPLES if 'mr_mailbox_ensure' in path.read_text()]
-        self.assertIn('worker.c', examples)
-        self.cluster.cli('mailbox create plain')
-        for first in examples:
-            with self.subTest(first=first):
-                self.assertIn('not in force: max-deliveries 4', start(first, 'plain'))
-                self.assertEqual(self.cluster.json('mailbox show plain')['dead_letter'], 'failed')
-                # An example that agrees with worker.c in both orders agrees with every other one.
-                for mailbox, order in (first, (first, 'worker.c')), (f'{first}.second', ('worker.c', first)):
-                    self.assertEqual([start(example, mailbox) for example in order], ['', ''], order)
-                    self.assertEqual(self.cluster.json('mailbox show', mailbox)['dead_letter'], 'failed')
-
     def test_every_example_has_a_test(self):
         self.assertEqual([path.name for path in EXAMPLES if not hasattr(self, f'test_example_{path.stem}')], [])
 
@@ -233,12 +200,15 @@ class Installed(Case):
         self.assertEqual(self.stop(consumer, 500, signal.SIGINT).count('job'), 500)
 
     def test_example_worker(self):
-        self.start_example('worker.c', self.name)
+        worker = self.start_example('worker.c', self.name)
         harness.until(self.subscription)
-        self.cluster.cli('publish', self.name, '/dev/null', '/no/such/file')
-        dead, = self.cluster.consume('failed', 1)
-        self.assertEqual((dead['body'], dead['deaths'][0]['reason']), ('/no/such/file', 'max-deliveries'))
-        self.assertEqual(self.subscription()['acked'], 1)
+        late = self.cluster.folder / 'late'
+        self.cluster.cli('publish', self.name, late, '/dev/null', '')
+        dead, = harness.until(lambda: self.cluster.consume(f'{self.name}.aside', 1))
+        self.assertEqual((dead['body'], dead['deaths'][0]['reason']), ('', 'rejected'))
+        self.assertEqual(next(worker.stdout), '/dev/null: 0 lines (attempt 1)\n')
+        late.touch()
+        self.assertRegex(next(worker.stdout), r'late: 0 lines \(attempt (?!1\))')
 
     def test_example_pool(self):
         self.cluster.cli('mailbox create', self.name)
@@ -291,9 +261,7 @@ class Installed(Case):
         self.cluster.cli('publish', self.name, 'no number', '12')
         program = self.start_example('handles.cpp', self.name, stderr=subprocess.STDOUT)
         harness.until(lambda: (state := self.subscription())['dropped'] == state['acked'] == 1)
-        *lines, notice = sorted(self.stop(program, 1).splitlines())
-        self.assertEqual(lines, ['144'] + ['job failed: stoi'] * 3)
-        self.assertIn('these settings are not in force', notice)
+        self.assertEqual(sorted(self.stop(program, 1).splitlines()), ['144'] + ['job failed: stoi'] * 3)
 
 
 if __name__ == '__main__':
