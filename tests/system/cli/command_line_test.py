@@ -209,6 +209,22 @@ class CommandLine(harness.Case):
         self.assertIn('exported 2 messages', self.on_terminal('mailbox export Q --file Q'))
         self.assertIn('read 2 messages', self.on_terminal('mailbox import Q Q'))
 
+    def test_a_duration_is_no_time_to_publish_at(self):
+        self.cli('mailbox create Q')
+        self.fails(2, 'use --delay 10m', 'publish Q early --at 10m')
+        self.cli('publish Q prompt --at now')
+        self.assertEqual(self.peek(), ['prompt'])
+
+    def test_a_raw_peek_cuts_no_body(self):
+        bodies = ['small', 'a' * 65537, 'b' * 2 ** 20, 'last']
+        for name, options, delay, peek in (('Q', '--partitions 3', '', ''), ('Q.stream', '--stream', '', ''),
+                                           ('Q.later', '--partitions 3', '--delay 1h', '--scheduled')):
+            self.cli(f'mailbox create {name} {options}')
+            for body in bodies:
+                self.cli(f'publish {name} {delay}', input=body)
+            shown = self.cli(f'mailbox peek {name} {peek}').stdout.split()
+            self.assertTrue(sorted(shown) == sorted(bodies), (name, list(map(len, shown))))
+
     def test_attributes(self):
         self.cli('mailbox create Q --priorities 4 --dedup-window 1h')
         self.cli('publish Q a b --id job --priority 2')

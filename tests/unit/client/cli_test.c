@@ -429,12 +429,14 @@ GATEWAY_STORY(cli, consume_releases_unread_messages) {
 }
 
 GATEWAY_STORY(cli, consume_extends_leases_while_its_reader_is_slow) {
-    enum { MESSAGES = 20000 }; /* more than a pipe holds */
-    struct child c = start(f->address, "consume q --credit 20000");
+    enum { MESSAGES = 3 };
+    SCRIPT(f, f->ack_timeout_us = 300 * USEC_MS);
+    struct child c = start(f->address, "consume q --credit 3");
     FAKE_WAIT(f, f->subscribes == 1);
     fake_deliver(f, &(struct fake_delivery){.first_offset = 0, .count = MESSAGES});
     FAKE_WAIT(f, f->settles_count > 0 && f->settles[f->settles_count - 1].kind == MR_EXTEND);
     kill(c.pid, SIGINT);
+    FAKE_WAIT(f, f->unsubscribes == 1);
     cr_assert_eq(finish(c)->code, 0);
     cr_assert_neq(kind_of(f, MESSAGES - 1), MR_ACK);
 }
@@ -456,9 +458,11 @@ Test(cli, an_interrupted_consume_settles_its_messages_and_unsubscribes) {
         struct child c = start(f->address, "consume q");
         FAKE_WAIT(f, f->subscribes == 1);
         fake_deliver(f, &(struct fake_delivery){.first_offset = 0, .count = 3});
+        for (int line = 0; line < 3; line++)
+            cr_assert(read(c.out, (char[8]){0}, 8) == 3);
         FAKE_WAIT(f, kind_of(f, 2) == MR_ACK);
         kill(c.pid, signals[i]);
-        expect(finish(c), 0, "m0\nm1\nm2\n", "");
+        expect(finish(c), 0, "", "");
         cr_assert(f->unsubscribes == 1);
         fake_free(f);
     }
@@ -496,6 +500,7 @@ Test(cli, consume_can_be_interrupted_without_a_connection) {
     struct child lost = start(f->address, "consume q");
     FAKE_WAIT(f, f->subscribes == 1);
     fake_deliver(f, &(struct fake_delivery){.first_offset = 0, .count = 1});
+    cr_assert(read(lost.out, (char[8]){0}, 8) == 3);
     FAKE_WAIT(f, kind_of(f, 0) == MR_ACK);
     fake_free(f);
     await_notice(lost);

@@ -362,12 +362,12 @@ STORY(consume, a_message_can_be_settled_after_extend) {
     mr_message_free(m);
 }
 
-STORY(consume, an_unsettled_message_is_released_when_it_is_freed) {
+STORY(consume, an_unsettled_message_is_nacked_when_it_is_freed) {
     mr_consumer *k = open_consumer(client, 100);
     fake_deliver(f, &(struct fake_delivery){.first_offset = 3, .count = 1});
     mr_message_free(next(k));
     FAKE_WAIT(f, f->settles_count == 1);
-    cr_assert(f->settles[0].kind == MR_RELEASE && f->settles[0].first_offset == 3);
+    cr_assert(f->settles[0].kind == MR_NACK && f->settles[0].first_offset == 3);
 }
 
 STORY(consume, a_message_whose_lease_ended_while_waiting_is_not_returned, f->ack_timeout_us = 100 * USEC_MS) {

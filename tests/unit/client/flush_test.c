@@ -2,6 +2,7 @@
 /* A flush waits for what was accepted before it, and for nothing else. */
 #include <criterion/criterion.h>
 #include <stdatomic.h>
+#include <string.h>
 
 #include "fake.h"
 
@@ -47,10 +48,43 @@ GATEWAY_STORY(flush, each_one_has_its_own_messages_and_deadline) {
     cr_assert(mr_client_flush_async(client, 1, on_done, &hasty, NULL) == MR_OK);
     cr_assert(mr_client_flush_async(client, MR_TIMEOUT_NEVER, on_done, &last, NULL) == MR_OK);
     cr_expect(mr_client_flush_async(client, WAIT, NULL, NULL, NULL) == MR_EINVALID);
-    FAKE_WAIT(f, empty == MR_OK && first == MR_OK && hasty == MR_ETIMEOUT);
+    FAKE_WAIT(f, empty == MR_OK && first == MR_EUNAVAILABLE && hasty == MR_ETIMEOUT);
     cr_expect(last == PENDING);
     mr_client_close(client, 0, NULL);
     FAKE_WAIT(f, last != PENDING);
+}
+
+GATEWAY_STORY(flush, it_reports_each_failure_without_a_callback_once) {
+    mr_client *client = fake_client(f, WAIT);
+    mr_error error;
+    SCRIPT(f, f->full = true);
+    cr_assert(mr_publish_async(client, "orders", &job, WAIT, 0, on_published, NULL, NULL) == MR_OK);
+    cr_expect(mr_client_flush(client, WAIT, NULL) == MR_OK, "its callback has seen that failure");
+    for (int i = 0; i < 2; i++)
+        cr_assert(mr_publish_async(client, "orders", &job, WAIT, 0, NULL, NULL, NULL) == MR_OK);
+    cr_expect(mr_client_flush(client, WAIT, &error) == MR_EFULL);
+    cr_expect(strstr(error.text, "2 messages without a callback failed"), "%s", error.text);
+
+    SCRIPT(f, f->full = false);
+    cr_assert(mr_publish_async(client, "orders", &job, WAIT, 0, NULL, NULL, NULL) == MR_OK);
+    cr_expect(mr_client_flush(client, WAIT, NULL) == MR_OK);
+
+    SCRIPT(f, f->missing = true);
+    cr_assert(mr_publish_async(client, "other", &job, WAIT, 0, NULL, NULL, NULL) == MR_OK);
+    cr_expect(mr_client_flush(client, WAIT, &error) == MR_ENOTFOUND);
+    cr_expect(strstr(error.text, "1 message without a callback failed"), "%s", error.text);
+    cr_expect(mr_client_close(client, WAIT, NULL) == MR_EFULL, "closing reports all of them");
+}
+
+GATEWAY_STORY(flush, all_that_wait_for_a_failed_message_report_it) {
+    f->ignore_hello = true;
+    mr_client *client = fake_client(f, WAIT);
+    atomic_int results[] = {PENDING, PENDING};
+    cr_assert(mr_publish_async(client, "orders", &job, 600000, 0, NULL, NULL, NULL) == MR_OK);
+    for (size_t i = 0; i < 2; i++)
+        cr_assert(mr_client_flush_async(client, WAIT, on_done, &results[i], NULL) == MR_OK);
+    mr_client_close(client, 0, NULL);
+    FAKE_WAIT(f, results[0] == MR_ECANCELLED && results[1] == MR_ECANCELLED);
 }
 
 /* With a borrowed loop, the client's thread mostly makes no turn between the flush and the close. */

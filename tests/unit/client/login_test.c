@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Logins with credentials: new secrets, and refusals. */
 #include <criterion/criterion.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -93,6 +94,42 @@ Test(login, a_new_secret_is_used_for_the_next_connection) {
     FAKE_WAIT(f, hellos == 2);
     cr_assert(mr_client_wait(client, 10000, &error) == MR_OK, "%s", error.text);
     cr_assert_str_eq(logged_in, "shop");
+    end(f, client);
+}
+
+static atomic_int kept_notices;
+
+static void count_kept(void *ctx, int kind, const mr_error *detail) {
+    kept_notices += kind == MR_NOTICE_CREDENTIALS_KEPT && strstr(detail->text, path);
+}
+
+static void reconnect(struct fake *f, mr_client *client) {
+    int before = hellos;
+    mr_error error;
+    fake_disconnect(f);
+    FAKE_WAIT(f, hellos > before);
+    cr_assert(mr_client_wait(client, 10000, &error) == MR_OK, "%s", error.text);
+}
+
+Test(login, the_last_good_credentials_outlive_their_file) {
+    struct fake *f = begin();
+    mr_client *client;
+    mr_client_options o = {
+        .struct_size = sizeof o, .servers = f->address, .credentials = path, .notice = count_kept};
+    write_secret("web");
+    cr_assert(mr_client_open(&o, &client, NULL) == MR_OK && mr_client_wait(client, 10000, NULL) == MR_OK);
+    write_credentials("user half-written\n");
+    reconnect(f, client);
+    cr_assert_str_eq(logged_in, "web");
+    reconnect(f, client);
+    FAKE_WAIT(f, kept_notices == 1);
+
+    SCRIPT(f, write_secret("shop"));
+    reconnect(f, client);
+    cr_assert(unlink(path) == 0);
+    reconnect(f, client);
+    cr_assert_str_eq(logged_in, "shop");
+    FAKE_WAIT(f, kept_notices == 2);
     end(f, client);
 }
 

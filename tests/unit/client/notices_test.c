@@ -147,7 +147,7 @@ GATEWAY_STORY(notices, close_reports_failures_that_had_no_callback) {
     for (int i = 0; i < 3; i++)
         cr_assert(mr_publish_async(client, "orders", &job, WAIT, 0, i ? NULL : on_published, NULL, NULL) ==
                   0);
-    cr_expect(mr_client_flush(client, WAIT, NULL) == MR_OK);
+    cr_expect(mr_client_flush(client, WAIT, NULL) == MR_EFULL);
     mr_client_counters n = counted(client);
     cr_expect(n.stored == 1 && n.failed == 3 && n.buffered_bytes == 0);
     cr_expect(seen[MR_NOTICE_PUBLISH_FAILED].count == 2);
@@ -176,7 +176,7 @@ GATEWAY_STORY(notices, close_reports_a_copy_that_an_exchange_has_made) {
     mr_client *client = fake_client(f, WAIT);
     cr_assert(mr_exchange_publish_async(client, "amq.default", "orders", &job, WAIT, 0, NULL, NULL, NULL) ==
               0);
-    cr_assert(mr_client_flush(client, WAIT, NULL) == MR_OK);
+    cr_assert(mr_client_flush(client, WAIT, NULL) == MR_EFULL);
     cr_expect(counted(client).failed == 1);
     mr_client_close(client, WAIT, &error);
     SAYS(error, MR_EFULL, "orders'");

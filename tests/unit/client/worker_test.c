@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Worker threads and leases, with a simulated gateway. */
 #include <criterion/criterion.h>
+#include <signal.h>
 #include <stdatomic.h>
 #include <string.h>
 
@@ -152,12 +153,55 @@ STORY(worker, invalid_options_are_refused) {
         cr_assert(mr_consumer_open(client, "orders", &wrong[i], PATIENCE_MS, &k, NULL) == MR_EINVALID);
 }
 
-STORY(worker, freeing_can_be_a_nack) {
+STORY(worker, freeing_is_a_nack_until_the_consumer_stops) {
+    mr_consumer *k = OPEN(.credit = 3);
+    DELIVER(0, .count = 3);
+    mr_message_free(next(k));
+    mr_message *held = next(k);
+    mr_consumer_stop(k);
+    mr_message_free(held);
+    FAKE_WAIT(f, seen(f, MR_NACK, 0) && seen(f, MR_RELEASE, 1) && seen(f, MR_RELEASE, 2));
+}
+
+STORY(worker, freeing_can_be_a_nack_after_a_stop_too) {
     mr_consumer *k = OPEN(.flags = MR_CONSUMER_FREE_NACKS);
     DELIVER(0, .count = 2);
-    mr_message_free(next(k));
+    mr_message *held = next(k);
     mr_consumer_stop(k);
+    mr_message_free(held);
     FAKE_WAIT(f, seen(f, MR_NACK, 0) && seen(f, MR_RELEASE, 1));
+}
+
+STORY(worker, a_release_with_a_delay_is_refused) {
+    mr_consumer *k = OPEN(.credit = 1);
+    DELIVER(0, .count = 1);
+    mr_message *m = next(k);
+    mr_error error;
+    cr_assert(mr_settle(m, MR_RELEASE, 3000, PATIENCE_MS, &error) == MR_EINVALID);
+    cr_assert(strstr(error.text, "MR_NACK"), "%s", error.text);
+    cr_assert(mr_settle(m, MR_ACK, 3000, PATIENCE_MS, NULL) == MR_OK, "one call may serve acks and nacks");
+    mr_message_free(m);
+}
+
+static sigset_t mask_of_job;
+
+static void note_mask(void *ctx, mr_consumer *k, mr_message *m) {
+    struct fake *f = ctx;
+    SCRIPT(f, pthread_sigmask(SIG_BLOCK, NULL, &mask_of_job));
+    mr_ack(m);
+    mr_message_free(m);
+}
+
+STORY(worker, a_job_has_the_signal_mask_of_the_program) {
+    sigset_t own;
+    sigemptyset(&own);
+    sigaddset(&own, SIGUSR1);
+    pthread_sigmask(SIG_SETMASK, &own, NULL);
+    OPEN(.consume = note_mask, .ctx = f, .threads = 2);
+    DELIVER(0, .count = 1);
+    FAKE_WAIT(f, seen(f, MR_ACK, 0));
+    for (int number = 1; number <= SIGSYS; number++)
+        cr_expect(sigismember(&mask_of_job, number) == (number == SIGUSR1), "signal %d", number);
 }
 
 /* ---- credit ---- */
