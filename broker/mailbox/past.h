@@ -21,7 +21,11 @@ enum {
     /* Refusing batches, and intents that were routed with their history. */
     STORED_REFUSALS = 8,
     /* Batches whose messages still wait may merge. */
-    STORED_MERGED_BACKLOG = 9
+    STORED_MERGED_BACKLOG = 9,
+    /* The ids of restored and imported messages are remembered even beyond IDS_OF_LEVEL_9. */
+    STORED_UNLIMITED_IDS = 10
 };
+
+enum { IDS_OF_LEVEL_9 = 1000000 };
 
 #endif

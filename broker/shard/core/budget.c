@@ -65,7 +65,7 @@ void budget_count(struct hosted_partition *h) {
         now.backlog_bytes = mailbox_memory(h->partition->mailbox) + journal_memory(s->journal, h->id);
         now.history_bytes = mailbox_is_history(h->partition->mailbox) ? now.backlog_bytes : 0;
         now.backlog_bytes = MAX(now.backlog_bytes, intake_promised_memory(h));
-        now.ids = mailbox_id_memory(h->partition->mailbox);
+        now.id_bytes = mailbox_id_memory(h->partition->mailbox);
         now.state_percent = h->partition->state_limit.percent;
         now.uncommitted_bytes = replica_uncommitted_bytes(r);
         now.cache_bytes = replica_cache_bytes(r) - now.uncommitted_bytes;

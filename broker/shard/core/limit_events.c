@@ -8,10 +8,7 @@ static void report_full_vhost(const struct hosted_partition *h, const char *why)
 }
 
 void limit_events_refused(struct hosted_partition *h, const struct mailbox_effect *e) {
-    if (e->refused.reason == REASON_MANY_IDS)
-        shard_event(h->shard, LOG_WARN, EVENT_LIMIT_REACHED, h->name,
-                    "mailbox %s refuses new ids: " MAILBOX_MANY_IDS, h->name);
-    else if (e->refused.reason == REASON_VHOST_FULL)
+    if (e->refused.reason == REASON_VHOST_FULL)
         report_full_vhost(h, e->refused.text);
     else if (e->refused.reason == REASON_LARGE_STATE)
         shard_event(h->shard, LOG_WARN, EVENT_LIMIT_REACHED, h->name, "%s/%u refuses publishes: %s", h->name,

@@ -80,7 +80,7 @@ static void add_backlogs(const struct shard *s, struct near_bounds *all) {
             HASH_ADD_KEYPTR(hh, by_name, sum->name, strlen(sum->name), sum);
         }
         sum->backlog.bytes += h->memory.backlog_bytes;
-        sum->backlog.id_bytes += h->memory.ids.bytes;
+        sum->backlog.id_bytes += h->memory.id_bytes;
         sum->history_bytes += h->memory.history_bytes;
     }
     HASH_CLEAR(hh, by_name);

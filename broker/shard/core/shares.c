@@ -34,11 +34,6 @@ static uint64_t used_bytes(const Mr__VhostMemory *m) {
     return m->stored_bytes + m->exchange_bytes;
 }
 
-/* A table of ids doubles in one step, so its growth is charged ahead. */
-static uint64_t charged_bytes(const Mr__VhostMemory *m) {
-    return used_bytes(m) + m->id_growth_bytes;
-}
-
 static uint64_t excess(uint64_t bytes, uint64_t bound) {
     return bytes > bound ? bytes - bound : 0;
 }
@@ -120,7 +115,7 @@ static uint64_t step_bytes(const struct budget *b, const struct vhost_account *a
 
 static bool has_drifted(const struct budget *b, const struct vhost_account *a) {
     uint64_t step = step_bytes(b, a);
-    return distance(charged_bytes(&a->shard), a->reported_bytes) > step ||
+    return distance(used_bytes(&a->shard), a->reported_bytes) > step ||
            distance(a->shard.history_bytes, a->reported_history_bytes) > step;
 }
 
@@ -133,8 +128,7 @@ void shares_count(struct hosted_partition *h, const struct partition_memory *now
     struct vhost_account *a = h->account;
     a->shard.stored_bytes += now->backlog_bytes - h->memory.backlog_bytes;
     a->shard.history_bytes += now->history_bytes - h->memory.history_bytes;
-    a->shard.id_bytes += now->ids.bytes - h->memory.ids.bytes;
-    a->shard.id_growth_bytes += now->ids.growth_bytes - h->memory.ids.growth_bytes;
+    a->shard.id_bytes += now->id_bytes - h->memory.id_bytes;
     if (s->budget.limit && has_drifted(&s->budget, a))
         s->shares.review_due = true;
     if (h->partition)
@@ -199,10 +193,10 @@ static void report_holdings(struct shard *s) {
     for (struct vhost_account *a = all->accounts; a; a = a->hh.next) {
         if (has_drifted(&s->budget, a)) {
             all->tell_siblings = true;
-            a->reported_bytes = charged_bytes(&a->shard);
+            a->reported_bytes = used_bytes(&a->shard);
             a->reported_history_bytes = a->shard.history_bytes;
         }
-        if (charged_bytes(&a->shard) > step_bytes(&s->budget, a))
+        if (used_bytes(&a->shard) > step_bytes(&s->budget, a))
             list_add(&all->report.holdings, &a->shard);
     }
 }
@@ -220,7 +214,6 @@ static void sum_node(struct shard *s) {
             sum->stored_bytes += part->stored_bytes;
             sum->history_bytes += part->history_bytes;
             sum->id_bytes += part->id_bytes;
-            sum->id_growth_bytes += part->id_growth_bytes;
         }
 }
 
@@ -232,7 +225,7 @@ static uint64_t exchange_bytes(const struct shard *s, const char *prefix) {
 
 /* A host leaves a state a little below the size at which it has entered. */
 static bool reaches(const Mr__VhostMemory *m, enum share_state state, uint64_t bytes) {
-    return charged_bytes(m) > (m->state >= state ? bytes / 100 * BUDGET_RESUME_PERCENT : bytes);
+    return used_bytes(m) > (m->state >= state ? bytes / 100 * BUDGET_RESUME_PERCENT : bytes);
 }
 
 static enum share_state next_state(const Mr__VhostMemory *m, uint64_t backlog_limit) {
@@ -260,9 +253,9 @@ static uint64_t overshoot_bytes(const struct shares *all, const Mr__VhostMemory 
 
 static void report_shortage(struct shares *all, struct vhost_account *a) {
     list_add(&all->report.shortages, &a->node);
-    if (distance(charged_bytes(&a->node), a->announced_bytes) <= all->backlog_limit / COARSE_STEPS)
+    if (distance(used_bytes(&a->node), a->announced_bytes) <= all->backlog_limit / COARSE_STEPS)
         return;
-    a->announced_bytes = charged_bytes(&a->node);
+    a->announced_bytes = used_bytes(&a->node);
     all->tell_all = true;
 }
 
@@ -342,7 +335,7 @@ void shares_each_new_shortage(struct shard *s, void (*log)(void *ctx, const Mr__
 static uint32_t percent_of(const Mr__VhostMemory *m, uint64_t backlog_limit) {
     if (!m->share_bytes || m->stored_bytes <= vhost_share_min(backlog_limit))
         return 0;
-    uint64_t of_share = charged_bytes(m) * 100 / m->share_bytes;
+    uint64_t of_share = used_bytes(m) * 100 / m->share_bytes;
     uint64_t of_histories = MIN(m->history_bytes * 400 / m->share_bytes, of_share * 4 / 3);
     return (uint32_t)MAX(of_share, of_histories);
 }
