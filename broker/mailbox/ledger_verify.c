@@ -109,7 +109,7 @@ static void verify_deduplication(const struct ledger *l) {
             listed++;
         }
     CHECK(HASH_COUNT(l->producers) == listed);
-    CHECK(l->settings.dedup_window || !l->ids.count);
+    CHECK(settings_id_window(&l->settings) || !l->ids.count);
     for (size_t i = 1; i < l->ids.count; i++)
         CHECK(ids_at(&l->ids, i - 1)->stamp <= ids_at(&l->ids, i)->stamp);
 }

@@ -168,7 +168,8 @@ static void warn_of_settings(const struct publish *p) {
     if (p->exchange || !p->receipted || !(p->id || p->priority) ||
         mr_mailbox_show(p->cli->client, p->name, MR_TIMEOUT_DEFAULT, &m, NULL) != MR_OK)
         return;
-    if (p->id && !m->settings->dedup_window_ms)
+    const struct mailbox_settings in_force = internal_in_force(m->declared);
+    if (p->id && !settings_id_window(&in_force))
         cli_warn(p->cli, "--id has no effect on duplicates, because mailbox '%s' has no --dedup-window", p->name);
     if (p->priority && !m->settings->priorities)
         cli_warn(p->cli, "--priority has no effect, because mailbox '%s' has no --priorities", p->name);
@@ -292,8 +293,8 @@ const struct command command_publish = {
     "  --at TIME     or at this time, like 2026-01-31T12:00Z; a past one means now\n"
     "  --priority N  0 (default) to 255, for a mailbox with --priorities; the highest goes first\n"
     "  --ttl DUR     they expire if they are not settled this long after they were due\n"
-    "  --id ID       a mailbox with --dedup-window stores each id once. With --lines, --count or\n"
-    "                several texts, the messages get ID.1, ID.2, ...\n"
+    "  --id ID       a repeat with this id is stored once: see --dedup-window. With --lines, --count\n"
+    "                or several texts, the messages get ID.1, ID.2, ...\n"
     "  --exchange X  publish to this exchange, with NAME as the routing key\n"
     "Exit code 0: all messages are stored; 1: some were refused; 3: some may or may not be stored.\n"
     "--json prints {\"published\":N,\"receipted\":N,\"failed\":N,\"duplicates\":N}.\n",

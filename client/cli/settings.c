@@ -88,6 +88,7 @@ void print_settings(const mr_declared *declared) {
     const struct declaration d = internal_declaration(declared);
     const struct mailbox_settings in_force = internal_in_force(declared);
     struct mailbox_settings shown = in_force;
+    shown.dedup_window = settings_id_window(&in_force);
     shown.partitions = 0; /* they are listed one by one */
     shown.overflow = settings_acting_overflow(&d, &in_force);
     if (declared->policy[0])

@@ -150,7 +150,8 @@ static int check_mailbox(struct importer *im) {
         return cli_fail(im->cli, &error);
     const struct mailbox_settings settings = internal_in_force(mailbox->declared);
     if (im->skips_known && !mailbox->settings->dedup_window_ms)
-        cli_warn(im->cli, "mailbox '%s' has no --dedup-window, so it knows no ids", im->mailbox);
+        cli_warn(im->cli, "mailbox '%s' has no --dedup-window, so it knows %s", im->mailbox,
+                 settings.drops_repeats ? "only exact repeats of the last 2m" : "no ids");
     im->drops_oldest = settings_drop_oldest(&settings);
     im->removed_before = removed_from(mailbox);
     mr_info_free(mailbox);

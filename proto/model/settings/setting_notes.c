@@ -48,6 +48,8 @@ static struct note note_of(const struct setting *row, const struct mailbox_setti
                            const struct declaration *d) {
     if (row->update == SETTINGS_OVERFLOW)
         return overflow_note(s, d);
+    if (row->update == SETTINGS_DEDUP_WINDOW)
+        return note_if(s->drops_repeats, "the default: for 2m, only an exact repeat is left out", 0);
     if (!setting_is_on(row, s) && !(row->update == SETTINGS_TTL && s->ttl_zero))
         return (struct note){0};
     if (SETTING_IS(row, ordered_keys))
