@@ -130,6 +130,12 @@ class Payloads(WithQueue):
             peer.ask(ATTACH, frame(DETACH, ZERO, True), receiver(self.name, True, 1), credit(1, 1))
             self.assertTrue(peer.message().endswith(body))
 
+    def test_a_presettled_message_that_was_not_sent_loses_no_attempt(self):
+        peer, _ = self.peer(), self.fill(300000)
+        peer.ask(TRANSFER, receiver(self.name, True), window(0, 1, 0, 0, 1))
+        peer.ask(DETACH, frame(DETACH, ZERO, True))
+        self.assertEqual(self.cluster.consume(self.name, 1)[0]['attempt'], 1)
+
     def test_a_presettled_message_keeps_its_lease_while_the_window_is_closed(self):
         slow, clock = self.name + '-slow', self.name + '-clock'
         for queue, timeout in (slow, '2s'), (clock, '3s'):
