@@ -176,28 +176,19 @@ struct drop_sample mailbox_oldest_sample(const struct mailbox *m) {
 
 /* ---- drops that a SETTLE entry will commit ---- */
 
-static bool same_kind(const struct mailbox_drop *drop, enum drop_cause cause, const struct consumer *lost) {
-    if (drop->cause != cause || drop->with_consumer != (lost != NULL))
-        return false;
-    return !lost || memcmp(&drop->lost, &lost->id, sizeof lost->id) == 0;
-}
-
 /* Drops of one kind share a note until the next proposal. */
-static struct mailbox_drop *noted_drop(struct dispatcher *d, enum drop_cause cause,
-                                       const struct consumer *lost) {
+static struct mailbox_drop *noted_drop(struct dispatcher *d, enum drop_cause cause) {
     enum { SEARCHED_MAX = 4 };
     struct drops *all = drops_of(d);
     uint64_t proposal = d->proposals.committed + d->proposals.count;
     for (size_t back = 1; back <= MIN(all->count, SEARCHED_MAX); back++) {
         struct noted_drop *n = &all->noted[all->count - back];
-        if (n->proposal == proposal && same_kind(&n->drop, cause, lost))
+        if (n->proposal == proposal && n->drop.cause == cause)
             return &n->drop;
     }
     xgrow(&all->noted, &all->capacity, all->count + 1, sizeof *all->noted);
     struct noted_drop *n = &all->noted[all->count++];
-    *n = (struct noted_drop){proposal, {.cause = cause, .with_consumer = lost != NULL}};
-    if (lost)
-        n->drop.lost = lost->id;
+    *n = (struct noted_drop){proposal, {.cause = cause}};
     return &n->drop;
 }
 
@@ -210,9 +201,7 @@ static bool is_exhausted(const struct queue *q, const struct range *r, enum drop
 }
 
 void drops_note(struct queue *q, const struct range *r, enum drop_cause cause) {
-    const struct consumer *holder = holder_of(r);
-    bool is_lost = holder && (holder->leaving || holder->program_lost);
-    struct mailbox_drop *drop = noted_drop(q->dispatcher, cause, is_lost ? holder : NULL);
+    struct mailbox_drop *drop = noted_drop(q->dispatcher, cause);
     bool is_better_sample = !drop->sample.consumer.known && witness_of(q->dispatcher, q->id, r->first);
     drop->messages += r->end - r->first;
     drop->exhausted += is_exhausted(q, r, cause) ? r->end - r->first : 0;

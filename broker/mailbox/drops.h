@@ -43,8 +43,6 @@ struct mailbox_drop {
     enum drop_cause cause;
     uint64_t messages;
     uint64_t exhausted;      /* those of them that have used up their attempts */
-    bool with_consumer;      /* their last attempt has ended with the loss .. */
-    struct consumer_id lost; /* .. of this consumer */
     struct drop_sample sample;
 };
 

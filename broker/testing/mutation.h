@@ -117,6 +117,11 @@
     X(dead_batch_counted, "the ledger's sums leave out dead batches: stored messages only grow") \
     X(lost_credit_kept, "credit ends with its connection: a lost consumer keeps it") \
     X(pause_never_ends, "a consumer that isolate-retries has paused gets messages again: they wait forever") \
+    X(failure_spins, "by default, a message that fails again backs off: it runs without a pause") \
+    X(first_retry_waits, "by default, the first retry is prompt: one failure delays a message") \
+    X(close_backs_off, "an orderly close starts no default back-off: a client's prefetch waits after each restart") \
+    X(crash_takes_neighbours, "by default, messages that lose consumers are isolated: a crash takes the others with it") \
+    X(close_isolates, "an orderly close starts no default isolation: a batch worker pauses after restarts") \
     X(priority_ignored, "the highest priority is delivered first: urgent messages wait") \
     X(ids_in_flight_ignored, "an id counts from its proposal on: a repeated publish is stored twice") \
     X(default_window_by_id_alone, "the default window compares whole messages: another one with the id is lost") \

@@ -90,6 +90,7 @@ static void channel_free(struct channel *ch) {
 void channels_clear(struct channels *a) {
     struct channel *ch, *next;
     HASH_ITER(hh, a->channels, ch, next) {
+        ch->orderly |= a->phase == PHASE_LEAVING;
         channel_free(ch);
     }
 }
@@ -314,6 +315,7 @@ static void dispatch_basic(struct channel *ch, amqp_method_number_t method, void
 static void dispatch(struct channel *ch, amqp_method_number_t method, void *fields) {
     switch (method) {
     case AMQP_CHANNEL_CLOSE_METHOD:
+        ch->orderly = true;
         basic_consume_close(ch);
         channel_then(ch, on_published);
         break;

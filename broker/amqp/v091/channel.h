@@ -100,6 +100,7 @@ struct channel {
     bool closing;                                /* ignore everything until the client confirms the close */
     struct encoder failure;                      /* its channel.close, which waits for earlier confirms */
     struct loop_timer order_timer;               /* ends that wait, or that of confirm.select-ok */
+    bool orderly;                                /* the client has begun to close it */
     bool crossed;                                /* the client has closed it too */
     char queue[CHANNEL_TEXT_BYTES];              /* the last declared queue; clients can call it "" */
 

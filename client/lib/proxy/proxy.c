@@ -210,8 +210,8 @@ void proxy_ack_lazily(mr_consumer *consumer) {
     client_unlock(consumer_client(consumer));
 }
 
-void proxy_note_lost(mr_message *m) {
-    delivered_note_lost(m);
+void proxy_note_lost(mr_message *m, bool orderly) {
+    delivered_note_lost(m, orderly);
 }
 
 bool proxy_has_returned(mr_consumer *consumer) {

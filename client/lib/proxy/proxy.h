@@ -129,8 +129,9 @@ void proxy_limit_supply(mr_consumer *consumer, struct proxy_supply supply);
 /* Acks for which nothing waits gather for longer. For a mailbox that ends with this process, so that a crash
  * cannot cause more redeliveries. */
 void proxy_ack_lazily(mr_consumer *consumer);
-/* The program that held this message has gone, so the nack that follows stands for the loss of a consumer. */
-void proxy_note_lost(mr_message *message);
+/* The program that held this message has gone, so the nack that follows stands for the loss of a consumer.
+ * orderly: the program has closed its channel or connection itself. */
+void proxy_note_lost(mr_message *message, bool orderly);
 
 struct body;
 /* Like mr_settle_async with a callback. But if a later delivery has settled the message, the result of an ack

@@ -72,8 +72,6 @@ static struct note note_of(const struct setting *row, const struct mailbox_setti
                        row->update | FIELDS_ROUTE);
     case SETTINGS_MAX_DELIVERIES:
         return note_if(!dead_letters_wanted(s), "then dropped: there is no dead-letter target", 0);
-    case SETTINGS_ISOLATE_RETRIES:
-        return note_if(!settings_isolate(s), "no effect without a max-deliveries of 3 or more", row->update);
     case SETTINGS_DEAD_LETTER_ON:
         return note_if(!dead_letters_wanted(s), "no effect without a dead-letter target", row->update);
     case SETTINGS_DEAD_LETTER_KEY:

@@ -56,7 +56,6 @@ class Causes(harness.Case):
         sample = r'offset 1 in partition 0, id "order-17", last consumer ".+" at 127\.0\.0\.1:\d+'
         self.assertRegex(event['text'], f'dropped 1 message .*{sample}')
         self.assertEqual((event['level'], event['queue']), ('warn', self.name))
-        self.assertNotIn('isolate-retries', event['text'])
         self.assertRegex(findings(self.cluster, self.name)['exhausted'], f'^1 message was dropped .*{sample}')
         self.assertIn('nothing is stuck, but messages were dropped (empty)', self.do('explain @').stdout)
         after = self.cluster.json('explain', self.name)
@@ -109,16 +108,6 @@ class Causes(harness.Case):
         self.assertEqual(event['kind'], 'dead-letter-dropped')
         self.assertRegex(event['text'], 'dropped 1 dead letter .*id "a", last consumer')
         self.assertIn('exhausted', findings(self.cluster, self.name))
-
-    def test_several_die_with_one_consumer(self):
-        for name, options in (self.name, ''), (self.name + '.isolated', '--isolate-retries 1ms'):
-            self.do(f'mailbox create {name} --max-deliveries 1 {options}', f'publish {name} x --count 3')
-            worker = self.cluster.background(f'consume {name} --credit 4 --no-ack')
-            until(lambda: self.cluster.json('mailbox show', name)['partitions'][0]['subscriptions'][0]['leased'] == 3)
-            harness.end(worker)
-            text = await_event(self.cluster, name, 'max-deliveries')['text']
-            self.assertIn('dropped 3 messages', text)
-            self.assertEqual('--isolate-retries, 3 or more attempts' in text, not options, text)
 
     def test_text_stays_text(self):
         self.do('mailbox create @ --max-deliveries 1')

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""With isolate-retries, a job that crashes its worker dies alone: for each protocol, and through each way in."""
+"""A job that crashes its worker dies alone: for each protocol, and with isolate-retries through each way in."""
 
 import json
 import sys
@@ -79,28 +79,47 @@ class Crashes(harness.Case):
         port = self.cluster['n1'].amqp_port
         return lambda: self.cluster.spawn([sys.executable, '-c', program, port, self.name])
 
-    def test_without_the_setting_neighbours_die_too(self):
-        self.create()
+    def test_with_a_named_zero_neighbours_die_too(self):
+        self.create('--isolate-retries 0')
         self.assertEqual(self.supervise(self.python(PIKA)), JOBS[JOBS.index('bad'):])
 
-    def test_the_drops_of_a_lost_amqp_program_suggest_the_setting(self):
-        self.cluster.cli(f'mailbox create {self.name} --max-deliveries 3')
+    def test_without_any_setting_the_good_jobs_get_done(self):
+        self.cluster.cli('mailbox create', self.name)
         self.cluster.cli('publish', self.name, *JOBS)
-        with self.cluster['n1'].pika() as connection:
-            for _ in range(3):
-                self.hold(connection, len(JOBS))[0].close()
-        until(lambda: 'consider --isolate-retries' in self.cluster.cli('events').stdout, 'the suggestion')
+        start, worker = self.python(PIKA), None
+
+        def are_done():
+            nonlocal worker
+            if not worker or worker.poll() is not None:
+                worker = start()
+            return self.state()['acked'] == len(JOBS) - 1
+        until(are_done, 'the good jobs')
+        worker.kill()
+
+    def test_orderly_closes_start_no_back_off_and_no_isolation(self):
+        self.cluster.cli('mailbox create', self.name)
+        self.cluster.cli('publish', self.name, *JOBS)
+        for closes_channel in [True] * 12 + [False] * 12:
+            with self.cluster['n1'].pika() as connection:
+                channel, tags = self.hold(connection, 1)
+                self.assertEqual(self.state()['leased'], len(JOBS))
+                if closes_channel:
+                    channel.close()
+                else:  # pika would first close each channel
+                    connection._impl._channels.clear()
+                    channel._impl._set_state(channel._impl.CLOSED)
+            self.assertEqual(self.state()['delayed'], 0)
 
     def test_amqp_0_9_1(self):
-        self.create('--isolate-retries 10m')
+        self.create()
         self.assertEqual(self.supervise(self.python(PIKA)), ['bad'])
 
     def test_amqp_1_0(self):
-        self.create('--isolate-retries 10m')
+        self.create()
         self.assertEqual(self.supervise(self.python(PROTON)), ['bad'])
 
     def test_library(self):
-        self.create('--isolate-retries 10m')
+        self.create()
         program, library = self.cluster.folder / 'crashes', earlier.with_new_library()
         harness.run(['cc', '-I', harness.ROOT / 'client/include', '-o', program, *library['LD_PRELOAD'].split(), '-xc',
                      '-', '-L', harness.BUILD / 'client/lib', '-lmailroom'], input=LIBRARY)
@@ -134,7 +153,7 @@ class Crashes(harness.Case):
             channel, tags = self.hold(connection, 1)
             state = self.state()
             self.assertEqual((state['leased'], state['wait'], state['reason']), (1, 'isolating', 'no-credit'))
-            self.assertIn('last attempts one at a time', self.cluster.cli('explain', self.name, check=False).stdout)
+            self.assertIn('one at a time', self.cluster.cli('explain', self.name, check=False).stdout)
             self.cluster.cli('mailbox update --isolate-retries 100ms', self.name)
             self.receive(connection, tags, len(JOBS))
             channel.basic_ack(tags[-1], multiple=True)
@@ -191,11 +210,6 @@ class Setting(Case):
             self.declare(name, 9000)
             self.logged(f"'{name}' with an x-isolate-retries that has no effect: another value")
         self.check(declared=1000, off=0, ruled=2000, updated=3000)
-
-    def test_show_says_when_it_has_no_effect(self):
-        for limit in 2, 3:
-            self.do(f'mailbox create m{limit} --isolate-retries 1s --max-deliveries {limit}')
-            self.assertEqual('3 or more' in self.cluster.cli(f'mailbox show m{limit}').stdout, limit == 2)
 
     def test_an_update_is_audited(self):
         self.do('mailbox create jobs', 'mailbox update jobs --isolate-retries 1s')

@@ -20,10 +20,9 @@ static void on_drop(const struct mailbox_drop *drop) {
     const struct drop_sample *s = &drop->sample;
     size_t at = strlen(reports);
     cr_assert(s->index || s->body || !s->known, "the sample's batch can be read");
-    snprintf(reports + at, sizeof reports - at, "%s %d (%d exhausted), offset %d%s%s%s\n",
+    snprintf(reports + at, sizeof reports - at, "%s %d (%d exhausted), offset %d%s%s\n",
              causes[drop->cause], (int)drop->messages, (int)drop->exhausted, s->known ? (int)s->offset : -1,
-             s->consumer.known ? " of " : "", s->consumer.client,
-             drop->with_consumer ? ", which is lost" : "");
+             s->consumer.known ? " of " : "", s->consumer.client);
 }
 
 #define DROPS(...) WORLD(.level = RELEASE_LEVEL, .on_drop = on_drop, __VA_ARGS__)
@@ -79,7 +78,7 @@ STORY(drops, only_the_loss_of_a_consumer_is_marked,
     deliver(w, 2);
     world_detach(w, 'A', 0);
     world_wait(w, 2 * USEC_S);
-    REPORTED("exhausted 2 (2 exhausted), offset 3 of client, which is lost\n");
+    REPORTED("exhausted 2 (2 exhausted), offset 3 of client\n");
 }
 
 STORY(drops, an_expired_message_names_who_returned_it, DROPS(.settings = {.ttl = USEC_S})) {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* After the loss of a consumer, last attempts are delivered one at a time, for a limited time. */
+/* Messages that have lost consumers are delivered one at a time, for a limited time. */
 #include <string.h>
 
 #include <criterion/criterion.h>
@@ -12,7 +12,7 @@
 #define WINDOW  (10 * USEC_S)
 #define WITH(limit, window, ...)                                                                             \
     WORLD(.level = RELEASE_LEVEL, .keys = true,                                                              \
-          .settings = {.max_deliveries = limit, .isolate_retries = window, __VA_ARGS__})
+          .settings = {.max_deliveries = limit, .isolate_retries = window, .no_backoff = true, __VA_ARGS__})
 #define HOLDS(name, n)  cr_assert(eq(u64, held_by(w, name), n), "%s", w->trace)
 #define COUNTS(what, n) cr_assert(eq(u64, world_stats(w).what, n), "%s", w->trace)
 
@@ -62,6 +62,7 @@ static void ack(struct world *w, char name, uint64_t offset) {
 
 static void set_window(struct world *w, usec_t window) {
     w->settings.isolate_retries = window;
+    w->settings.no_isolation = !window;
     mailbox_settings(w->leader, &w->settings, &w->fx);
     world_turn(w);
     world_wait(w, 0);
@@ -90,26 +91,84 @@ Test(isolation, only_the_bad_jobs_die) {
     }
 }
 
-STORY(isolation, is_off_by_default, WITH(3, 0)) {
-    endanger(w);
-    start(w, 'A');
-    HOLDS('A', JOBS_HELD);
+Test(isolation, begins_by_default_at_the_second_loss) {
+    const struct {
+        struct mailbox_settings settings;
+        bool isolates;
+    } cases[] = {{{0}, true},
+                 {{.max_deliveries = 3}, true},
+                 {{.max_deliveries = 100}, true},
+                 {{.no_isolation = true}, false},
+                 {{.limit_ready = true}, false},
+                 {{.limit_ready = true, .max_deliveries = 5}, true},
+                 {{.limit_ready = true, .isolate_retries = WINDOW}, true},
+                 {{.limit_ready = true, .quorum = true}, true}};
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        struct world *w = WORLD(.level = RELEASE_LEVEL, .settings = cases[i].settings);
+        world_publish_next(w, JOBS_HELD);
+        lose(w, 1);
+        start(w, 'A');
+        HOLDS('A', JOBS_HELD);
+        crash(w, 'A');
+        world_wait(w, USEC_S); /* the back-off */
+        start(w, 'B');
+        world_wait(w, WINDOW - 1);
+        HOLDS('B', cases[i].isolates ? 1 : JOBS_HELD);
+        world_wait(w, 1);
+        HOLDS('B', JOBS_HELD);
+        world_close(w);
+    }
 }
 
-STORY(isolation, needs_three_attempts, WITH(2, WINDOW)) {
+Test(isolation, is_only_for_named_last_attempts_until_the_upgrade_is_finished) {
+    for (uint32_t limit = 0; limit < 5; limit++) {
+        for (usec_t window = 0; window <= WINDOW; window += WINDOW) {
+            struct world *w = JOBS(.settings = {.max_deliveries = limit, .isolate_retries = window});
+            world_publish_next(w, JOBS_HELD);
+            lose(w, limit == 1 || limit == 2 ? (int)limit - 1 : 2);
+            start(w, 'A');
+            HOLDS('A', window && limit == 3 ? 1 : JOBS_HELD);
+            world_close(w);
+        }
+    }
+}
+
+STORY(isolation, a_single_loss_holds_a_batch_for_a_second_at_most, WITH(2, 0)) {
     world_publish_next(w, JOBS_HELD);
     lose(w, 1);
     start(w, 'A');
-    HOLDS('A', JOBS_HELD);
+    world_wait(w, USEC_S - 1);
+    HOLDS('A', 1);
+    world_settle(w, 'A', SETTLE_ACK, 0, 1, 1);
+    world_wait(w, USEC_S - 1);
+    HOLDS('A', 1);
+    world_wait(w, 1);
+    HOLDS('A', JOBS_HELD - 1);
 }
 
-STORY(isolation, earlier_attempts_go_together, WITH(4, WINDOW)) {
+Test(isolation, an_orderly_close_counts_only_for_the_named_setting) {
+    for (usec_t window = 0; window <= WINDOW; window += WINDOW) {
+        struct world *w = WITH(3, window);
+        world_publish_next(w, JOBS_HELD);
+        start(w, 'A');
+        struct mailbox_settlement close = {
+            .kind = SETTLE_NACK, .count = JOBS_HELD, .epoch = 1, .lost = true, .orderly = true};
+        for (; close.delivery_number < LAST; close.delivery_number++)
+            world_settle_with(w, 'A', close);
+        HOLDS('A', window ? 1 : JOBS_HELD);
+        world_close(w);
+    }
+}
+
+STORY(isolation, a_long_ack_timeout_excuses_no_consumer_for_long, WITH(0, 0, .ack_timeout = 60 * TIMEOUT)) {
+    world_publish_next(w, 1);
+    lose(w, 2);
+    world_attach(w, 'A', 1);
+    world_wait(w, WINDOW);
+    world_wait(w, 3 * WINDOW);
     endanger(w);
-    start(w, 'A');
-    HOLDS('A', JOBS_HELD);
-    crash(w, 'A');
-    start(w, 'B');
-    HOLDS('B', 1);
+    lend(w, 'A', CREDIT, LEND_KEEP);
+    HOLDS('A', 2);
 }
 
 Test(isolation, a_nack_counts_only_if_it_stands_for_a_loss) {

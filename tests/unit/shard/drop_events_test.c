@@ -60,13 +60,9 @@ static void expire_in(unsigned mailbox, uint64_t messages) {
     drop_events_add(&h, &(struct mailbox_drop){.cause = DROPPED_EXPIRED, .messages = messages});
 }
 
-/* consumer: 0 if none was lost. */
-static void exhaust(uint64_t messages, uint8_t consumer) {
-    drop_events_add(&jobs, &(struct mailbox_drop){.cause = DROPPED_EXHAUSTED,
-                                                  .messages = messages,
-                                                  .exhausted = messages,
-                                                  .with_consumer = consumer,
-                                                  .lost = {{consumer}}});
+static void exhaust(uint64_t messages) {
+    drop_events_add(
+        &jobs, &(struct mailbox_drop){.cause = DROPPED_EXHAUSTED, .messages = messages, .exhausted = messages});
 }
 
 static struct body *batch_with_id(const char *id) {
@@ -100,7 +96,7 @@ Test(drop_events, ever_new_mailboxes_are_few_events_and_hide_no_other_cause) {
         pass(i % 10 == 0);
     }
     cr_expect(le(uint, events.count, 2 * 32 + 13));
-    exhaust(1, 0);
+    exhaust(1);
     pass(1);
     cr_expect(strstr(events.last, "mailbox jobs dropped 1 message (max-deliveries)") != NULL, "%s",
               events.last);
@@ -120,32 +116,11 @@ Test(drop_events, reply_queues_hide_no_other_mailbox) {
     cr_expect(strstr(events.last, "mailbox jobs dropped 500 messages") != NULL, "%s", events.last);
 }
 
-Test(drop_events, isolation_is_suggested_for_several_that_died_with_one_consumer) {
-    const struct {
-        uint64_t messages[2];
-        uint8_t consumers[2];
-        usec_t isolation;
-        bool suggests;
-    } cases[] = {{{2, 1}, {'a', 0}, 0, true},
-                 {{1, 1}, {'a', 'a'}, 0, true},
-                 {{1, 1}, {'a', 'b'}, 0, false},
-                 {{1, 5}, {'a', 0}, 0, false},
-                 {{2, 2}, {'a', 'a'}, USEC_S, false}};
-    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
-        jobs.settings.isolate_retries = cases[i].isolation;
-        exhaust(cases[i].messages[0], cases[i].consumers[0]);
-        exhaust(cases[i].messages[1], cases[i].consumers[1]);
-        pass(10);
-        cr_expect(eq(int, strstr(events.last, "--isolate-retries") != NULL, cases[i].suggests), "case %zu",
-                  i);
-    }
-}
-
 Test(drop_events, a_loss_shows_until_an_hour_has_passed_without_one) {
     Mr__PartitionShow during = MR__PARTITION_SHOW__INIT, after = during;
-    exhaust(2, 0);
+    exhaust(2);
     pass(3000);
-    exhaust(1, 0);
+    exhaust(1);
     pass(3599);
     losses_show(&jobs, false, &during);
     pass(1);
