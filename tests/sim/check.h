@@ -45,6 +45,8 @@ struct history { /* of one message in one subscription */
     usec_t sent_at; /* when its leader last sent it */
     uint64_t sent_epoch;
     uint32_t sent_number;
+    uint32_t failures;       /* retries.c: nacks that the leader .. */
+    uint64_t failures_epoch; /* .. of this epoch has confirmed */
     int acked_by;
     uint32_t acked_number, number;
     uint64_t epoch; /* of the newest delivery that a consumer received */

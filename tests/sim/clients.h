@@ -70,6 +70,7 @@ struct box {
     bool exact;              /* no limit drops messages: all must be delivered */
     bool message_ttl;        /* jobs.c: some messages have one */
     usec_t delay_max;        /* of its delayed messages */
+    bool is_plain;           /* it was created without settings (retries.h) */
     bool is_dead_letter_box; /* receives the dead letters of the others */
 };
 
@@ -109,11 +110,14 @@ struct publisher {
 
 enum held_state { HELD, SETTLING };
 
+enum nack_cause { NACK_NONE, NACK_PLAIN, NACK_CRASH, NACK_CLOSE, NACK_KINDS = NACK_CLOSE };
+
 struct held {
     uint64_t partition, offset, epoch;
     uint32_t number;
     enum held_state state;
     enum settle_kind kind;
+    enum nack_cause failure; /* for which its nack stands */
     bool extended; /* EXTEND was used: it determines the length of the lease */
     bool sent;     /* the settlement was sent in this session */
     bool unseen;   /* it arrived after the cancel */

@@ -73,6 +73,8 @@
 
 #define SIM_RARE(X)                                                                                          \
     X(leader_changes)                                                                                        \
+    X(backed_off)                                                                                            \
+    X(isolated_message)                                                                                      \
     X(all_moved)                                                                                             \
     X(address_taken) /* from a node that is down */                                                          \
     X(twin_answered) /* by the original's cluster, while the original was down */                            \
