@@ -6,11 +6,12 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 
 MAILBOXES = 8
-SHORT_TIMEOUT_S, LONG_TIMEOUT_S = 2, 30
+SHORT_TIMEOUT_S, LONG_TIMEOUT_S, DEFAULT_TIMEOUT_S = 2, 30, 1800
 WORK_S = 6  # what the jobs of a mailbox take, without failures
 MOST_JOBS = 600
 QUICK_JOBS = 1500  # before a slowdown; they let the default credit grow
 ALWAYS = 1000
+DEFAULT_BACKOFF_S = 0.1
 NACK_DELAY_S = 0.3  # of the action "postpone", as in program.c
 AMQP_STYLES = ('pika', 'proton')
 
@@ -33,6 +34,7 @@ class Failure(NamedTuple):
 class Plan:
     """One mailbox, with its publisher and its workers."""
     name: str = 'jobs'
+    is_plain: bool = False  # the mailbox is created without any setting
     dispatch: str = 'round-robin'
     ordered_keys: bool = False
     partitions: int = 1
@@ -65,6 +67,9 @@ class Seed(NamedTuple):
 
 
 def draw_settings(chance, plan):
+    if chance.random() < 0.2:
+        plan.is_plain, plan.ack_timeout_s = True, DEFAULT_TIMEOUT_S
+        return
     plan.ordered_keys = chance.random() < 0.4
     in_order = [] if plan.ordered_keys else ['key', 'exclusive']
     plan.dispatch = chance.choice(['round-robin', 'least-loaded', *in_order])
@@ -103,6 +108,8 @@ def jobs_at_once(plan, keys):
 def special_jobs(chance, plan):
     """Returns the changes that make some ordinary jobs slow or failing."""
     changes = []
+    if plan.is_plain:
+        changes += [dict(action='reject'), dict(action='nack', times=3)]
     if chance.random() < 0.4:
         actions = ['nack', 'release', 'reject'] + ([] if plan.is_amqp else ['postpone'])
         usable = [action for action in actions if (plan.style, action) != ('pika', 'release')]

@@ -39,7 +39,7 @@ partitions. Each rule yields its evidence.
 from collections import defaultdict
 from itertools import combinations, pairwise
 
-from .drawing import NACK_DELAY_S
+from .drawing import DEFAULT_BACKOFF_S, NACK_DELAY_S
 from .excuses import first_risk_to_attempts, is_last_copy, is_retry, lost_contact, may_lose_lease, meet
 
 SHOWN = 3  # pieces of evidence for each rule
@@ -216,9 +216,18 @@ def repetition_is_flagged(history):
 
 # ---- times. A new leader may shift them a little, because it measures the clocks of the others. ----
 
+def backoff_s(history, run):
+    """The shortest wait after this run, if the run fails."""
+    if history.plan.backoff_ms:
+        return history.plan.backoff_ms / 1000
+    earlier = [other for other in history.runs_of[run.job] if other.has_failed and other.result == 'done']
+    fails_again = any(other.answered < run.begin for other in earlier)
+    return DEFAULT_BACKOFF_S if fails_again else 0
+
+
 def retry_waits(history):
     for first, second in repetitions(history):
-        wait_s = NACK_DELAY_S if first.action == 'postpone' else history.plan.backoff_ms / 1000
+        wait_s = NACK_DELAY_S if first.action == 'postpone' else backoff_s(history, first)
         if not first.has_failed or second.begin >= first.end + wait_s:
             continue
         is_excused = any(may_lose_lease(history, run, second.begin) for run in (first, second))

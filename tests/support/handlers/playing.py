@@ -29,6 +29,8 @@ def sleep_until(moment):
 def options_of(plan):
     if plan.style == 'reader':
         return '--stream'
+    if plan.is_plain:
+        return ''
     optional = {
         '--ordered-keys': plan.ordered_keys,
         '--dedup-window 1h': plan.repeats_ids,
@@ -46,11 +48,12 @@ class Play:
         self.cluster, self.program, self.plan = cluster, program, plan
         self.chance = random.Random(f'{seed} {plan.name}')
         self.workers, self.working = [], []
+        self.letters_set_aside = ''
 
     def prepare(self):
         self.cluster.cli(f'mailbox create {self.plan.name}-dead')
         self.cluster.cli(f'mailbox create {self.plan.name} {options_of(self.plan)}')
-        self.watcher = programs.start_watcher(self.cluster, self.program, self.plan)
+        self.watcher = programs.start_watcher(self.cluster, self.program, self.plan, f'{self.plan.name}-dead')
         self.watcher.await_open()
         for _ in range(self.plan.workers):
             self.add_worker()
@@ -95,6 +98,16 @@ class Play:
             return all(worker.log().count(' end ') >= len(self.plan.jobs) for worker in self.working)
         return self.is_empty(self.plan.name) and self.is_empty(f'{self.plan.name}-dead')
 
+    def read_aside(self):
+        """The aside exists only from the first death on, so its watcher starts when the jobs have ended."""
+        aside = f'{self.plan.name}.aside'
+        if self.cluster.cli('mailbox show', aside, check=False).returncode:
+            return
+        watcher = programs.start_watcher(self.cluster, self.program, self.plan, aside)
+        harness.until(lambda: self.is_empty(aside), 'the last letter')
+        watcher.close()
+        self.letters_set_aside = ''.join(line for line in watcher.log().splitlines(True) if ' dead ' in line)
+
     def perform(self, began):
         self.publisher = programs.start_publisher(self.cluster, self.program, self.plan)
         for failure in self.plan.failures:
@@ -108,9 +121,11 @@ class Play:
             self.watcher.note('error the jobs do not end: ' + ' '.join(explanation.split()))
         for program in *self.working, self.watcher:
             program.close()
+        if self.plan.is_plain:
+            self.read_aside()
 
     def history(self, node_failed_at):
-        return history.read(self.plan, self.publisher.log(), self.watcher.log(),
+        return history.read(self.plan, self.publisher.log(), self.watcher.log() + self.letters_set_aside,
                             [worker.log() for worker in self.workers], node_failed_at)
 
 

@@ -119,8 +119,8 @@ def start_publisher(cluster, program, plan):
                        [*program, 'publish', plan.name, pause_us, 2 if plan.repeats_ids else 1], stdin=lines)
 
 
-def start_watcher(cluster, program, plan):
-    return Program(cluster, f'{plan.name}-watcher', [*program, 'watch', plan.name, f'{plan.name}-dead', '-'])
+def start_watcher(cluster, program, plan, dead_letters):
+    return Program(cluster, f'{dead_letters}-watcher', [*program, 'watch', plan.name, dead_letters, '-'])
 
 
 class Worker(Program):
