@@ -27,6 +27,7 @@ struct origin { /* where the message at an offset comes from */
     uint32_t publisher, generation, number;
     uint64_t sequence, index;
     bool is_dead_letter;
+    bool is_directed; /* of the subscriptions at that time, only "default" gets it */
     uint8_t key; /* first byte of its key */
     uint8_t priority;
     usec_t committed_at;
@@ -146,6 +147,7 @@ void check_commit(struct sim *s, uint64_t partition, const struct entry *e);
 /* An entry whose epoch was lost completely. Receipts for it may still arrive. */
 void check_lost(struct log *l, const struct entry *e);
 struct history *check_history(struct log *l, int subscription, uint64_t offset);
+bool check_is_for_another(struct log *l, const char *subscription, uint64_t offset);
 /* NULL: the subscription does not exist. */
 struct subscription_start *check_subscription_start(struct log *l, const char *name);
 

@@ -41,7 +41,9 @@ static bool subscription_delivered(struct sim *s, const struct box *b, uint64_t 
         bool delivered = check_history(l, k, offset)->delivered;
         if (!delivered && losses_given_up(l, offset))
             delivered = true;
-        if (offset < start)
+        if (check_is_for_another(l, t->name, offset))
+            older_expected++;
+        else if (offset < start)
             older_received += delivered;
         else if (!delivered && offset < l->purged_below)
             purged++;

@@ -78,6 +78,7 @@ enum batch_state { BATCH_UNSENT, BATCH_SENT };
 
 struct batch {
     uint64_t sequence, after;
+    bool is_directed; /* only for the subscription "default" */
     enum batch_state state;
     uint32_t count;
     usec_t sent_at, created_at;

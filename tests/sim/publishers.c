@@ -61,6 +61,13 @@ static struct batch_builder draw_messages(struct sim *s, const struct publisher 
     return builder;
 }
 
+/* Without a random number, so that the other seeds do not change. */
+static bool is_directed(struct sim *s, const struct publisher *p, const struct batch_builder *builder,
+                        uint64_t sequence) {
+    bool in_seed = s->seed % 3 == 0 && s->swarm.theme <= THEME_big && !s->swarm.older_level;
+    return in_seed && sequence % 4 == 0 && !builder->timed && !clients_box(s, p->box)->settings.no_default;
+}
+
 static void add_batch(struct sim *s, struct publisher *p, int lane, uint64_t sequence, struct batch_builder *builder,
                       struct body **tail) {
     struct lane *l = &p->lanes[lane];
@@ -68,6 +75,7 @@ static void add_batch(struct sim *s, struct publisher *p, int lane, uint64_t seq
     l->partitions[l->generation] = (uint16_t)publisher_partition(s, p, lane);
     *b = (struct batch){.sequence = sequence, .after = l->after, .count = builder->count, .created_at = s->now};
     batch_finish(builder, &p->producers[lane], b->sequence, b->after, s->now + SIM_WALL_START, 0);
+    b->is_directed = is_directed(s, p, builder, sequence);
     b->body = fanouts_body(s, builder, tail);
     l->next_sequence = sequence + 1;
     l->after = b->sequence;
@@ -92,6 +100,7 @@ static void send_lane(struct sim *s, struct publisher *p, int lane) {
                     b->sequence; /* see on_reply */
         m.mailbox_id = clients_box(s, p->box)->id;
         m.partition = (uint32_t)lane;
+        m.only_for = b->is_directed ? batch_key_hash("default", strlen("default")) : 0;
         b->epoch = b->epoch ? b->epoch : check_log(s, publisher_partition(s, p, lane))->active_epoch;
         b->state = BATCH_SENT;
         l->refused &= l->pending_publishes++ > 0;

@@ -259,8 +259,9 @@ static bool fits(const struct redrive_guard *g, const struct place *p, double pa
 
 static int report_full(struct way *w, const struct place *p) {
     const struct mailbox_settings *s = &p->capacity.mailbox.settings;
-    if (p->capacity.drops && s->max_bytes && p->arriving.bytes > (double)s->max_bytes / s->partitions)
-        return error_set(w->error, MR_ETOOLARGE, "it is larger than the max-bytes of '%.60s'", p->name);
+    bool never_fits = s->max_bytes && p->arriving.bytes > (double)s->max_bytes / s->partitions;
+    if (p == w->target && p->capacity.drops && never_fits)
+        return error_set(w->error, MR_ETOOLARGE, "it is larger than the mailbox's max-bytes for a partition");
     w->lacks_capacity = true;
     w->has_consumer = p->capacity.is_consumed;
     if (p != w->target)

@@ -168,7 +168,7 @@ class Names(harness.Case):
         self.open('/').queue_declare('work für@1')
         self.moved(self.channel, b'one', 'work für@1', 'earlier')
         refused = self.cli('mailbox redrive moved.dead', check=False)
-        self.assertRegex(refused.stderr, "unverified origin .* from 'work für@1'")
+        self.assertRegex(refused.stderr, "'work für@1': its origin is unverified")
         listed = harness.until(lambda: self.json('mailbox redrive moved.dead --unverified --dry-run')['origins'])
         self.assertEqual([(o['vhost'], o['queue'], o['messages']) for o in listed], [(self.vhost, 'work für@1', 1)])
         self.assertEqual(self.json('mailbox redrive moved.dead --unverified')['moved'], 1)

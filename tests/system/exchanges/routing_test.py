@@ -95,7 +95,7 @@ class Routing(Case):
             harness.until(lambda: channel.connection.process_data_events() or replies, f'the reply to {to}')
             self.assertEqual(replies.pop(), (to, b'TEXT'))
 
-    def test_redrive_keeps_messages_and_stops_at_one_that_cannot_move(self):
+    def test_redrive_keeps_messages_and_leaves_one_that_cannot_move(self):
         self.do('mailbox create dead', 'mailbox create jobs --dead-letter dead --priorities 4',
                 'publish jobs a b c --key k --header h=v --priority 2', 'consume jobs --count 3 --exec "exit 65"')
         harness.until(lambda: ready(self.cluster, 'dead') == 3)
@@ -107,7 +107,7 @@ class Routing(Case):
                           for m in self.cluster.consume('jobs', 3)],
                          [(body, 'k', {'h': 'v'}, 2, None) for body in 'abc'])
         self.do('publish dead --count 999 more')
-        self.assertEqual(self.cluster.json('mailbox redrive dead --to dead')['moved'], 1000)
+        self.assertEqual(self.cluster.json('mailbox redrive dead --to jobs')['moved'], 1000)
 
 
 class Rights(Case):
