@@ -312,7 +312,7 @@ static void add_value(struct text *out, const struct metric *metric, const struc
 
 static void add_lines(struct text *out, struct line *lines, size_t count, int64_t now_us) {
     static const struct metric oldest = {COUNTER_KIND_GAUGE, PREFIX "oldest_message_age_seconds",
-                                         "age of the oldest unsettled message; 0: there is none"};
+                                         "longest wait of an unsettled message, without back-offs; 0: none"};
     for (int k = 0; k < SUBSCRIPTION_VALUES; k++) {
         const struct metric *metric = &of_subscription[k];
         add_head(out, metric);

@@ -42,6 +42,25 @@ STORY(mailbox, statistics_count_deliveries_and_show_the_oldest_message, WORLD())
     world_clear_trace(w);
 }
 
+STORY(mailbox, a_back_off_adds_nothing_to_the_longest_wait, WORLD()) {
+    world_publish_next(w, 1);
+    world_attach(w, 'A', 10);
+    int64_t due = WORLD_STAMP + w->now + 10 * USEC_S;
+    world_settle_with(
+        w, 'A', (struct mailbox_settlement){.kind = SETTLE_NACK, .count = 1, .epoch = 1, .delay = 10 * USEC_S});
+    cr_expect(eq(i64, world_stats(w).oldest, 0));
+    world_wait(w, 8 * USEC_S);
+    world_publish_next(w, 1);
+    int64_t second = WORLD_STAMP + w->now;
+    cr_expect(eq(i64, world_stats(w).oldest, second));
+    world_wait(w, 3 * USEC_S);
+    cr_expect(eq(u64, world_stats(w).delayed, 0));
+    cr_expect(eq(i64, world_stats(w).oldest, second));
+    world_ack(w, 'A', 1, 1);
+    cr_expect(eq(i64, world_stats(w).oldest, due));
+    world_clear_trace(w);
+}
+
 static void expect_peek(struct world *w, uint64_t from, uint64_t first, uint32_t count, const char *state) {
     struct mailbox_peeked run;
     cr_assert(eq(int, mailbox_peek(w->leader, "default", from, &run), ERR_OK));
