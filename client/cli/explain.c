@@ -24,6 +24,8 @@ static const char *summary(const mr_explanation *e) {
         return "its virtual host is short of memory";
     if (has_finding(e, FINDING_EXHAUSTED) || has_finding(e, FINDING_EMPTIED))
         return "nothing is stuck, but messages were dropped";
+    if (has_finding(e, FINDING_ASIDE))
+        return "nothing is stuck, but failed messages wait for a redrive";
     return "nothing is stuck";
 }
 

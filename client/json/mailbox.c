@@ -212,6 +212,8 @@ json_t *json_mailbox_stats(const struct mailbox_status *m) {
         json_object_set_new(all, "retained", json_integer((json_int_t)m->retained));
         json_object_set_new(all, "readers", json_integer((json_int_t)m->reader_count));
     }
+    if (m->aside_letters)
+        json_object_set_new(all, "aside", json_integer((json_int_t)m->aside_letters));
     if (m->exhausted)
         json_object_set_new(all, "exhausted", json_integer((json_int_t)m->exhausted));
     if (m->emptied)

@@ -130,12 +130,12 @@ static bool has_losses(const struct tally_mailbox *m) {
     return m->stats->exhausted || m->stats->emptied;
 }
 
-/* Recent losses come right after the mailboxes that need attention. */
+/* Recent losses and failed jobs come right after the mailboxes that need attention. */
 static int urgency(const struct tally_mailbox *m) {
     int level = m->stats->verdict->level;
     if (level == MR_LEVEL_ATTENTION)
         return level + 1;
-    return has_losses(m) ? MR_LEVEL_ATTENTION : level;
+    return has_losses(m) || m->stats->aside_letters ? MR_LEVEL_ATTENTION : level;
 }
 
 static bool is_generated(const struct tally_mailbox *m) {

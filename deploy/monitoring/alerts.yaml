@@ -285,6 +285,18 @@ groups:
         annotations:
           summary: "A message of {{ $labels.mailbox }} fails again and again, and may block others"
           action: "'mailroom explain {{ $labels.mailbox }}' names it, and the command that sets it aside."
+      # With a long back-off, it takes hours until one message counts as failing.
+      - alert: MailroomNoJobSucceeds
+        expr: >
+          max without (instance) (mailroom_mailbox_delayed_messages) > 0
+          and max without (instance) (increase(mailroom_mailbox_delivered_messages_total[5m])) > 0
+          unless max without (instance) (increase(mailroom_mailbox_acked_messages_total[5m])) > 0
+          unless ignoring (state, level) mailbox:mailroom_mailbox_state:max{state="failing"}
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Messages of {{ $labels.mailbox }} for {{ $labels.subscription }} keep being postponed, and none is acked"
+          action: "Run 'mailroom explain {{ $labels.mailbox }}', and see the log of the workers."
       - alert: MailroomJobsOutlastLease
         expr: max without (instance) (mailroom_mailbox_overdue_messages) > 0
         for: 1m
@@ -307,6 +319,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} drops dead letters that have no target"
           action: "The event dead-letter-dropped names the mailbox. Bind a mailbox to its dead-letter exchange."
+      # It fires at once, because a burst of failures can soon fill the aside.
+      - alert: MailroomJobsSetAside
+        expr: max without (instance) (mailroom_mailbox_aside_messages) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.mailbox }} holds {{ $value | humanize }} failed messages, and will drop them at its age or size limit"
+          action: "'mailroom explain {{ $labels.mailbox }}' says when. Fix the cause, then run 'mailroom mailbox redrive {{ $labels.mailbox }}'."
       # Both last until an hour has passed without a further loss. Rejects, expiry, limits and purges raise neither.
       - alert: MailroomJobsDropped
         expr: max without (instance) (mailroom_mailbox_exhausted_messages) > 0

@@ -237,6 +237,35 @@ tests:
           - {labels: '{alertname="MailroomJobsDropped",mailbox="jobs"}', value: 1}
           - {labels: '{alertname="MailroomQueueEmptied",mailbox="replies"}', value: 1}
 
+  - name: an aside with failed messages is named at once
+    interval: 30s
+    input_series:
+      - {series: 'mailroom_mailbox_aside_messages{instance="n1",mailbox="jobs.aside"}', values: '_x4 1x4 stale'}
+    promql_expr_test:
+      - expr: count by (alertname, mailbox) (ALERTS{mailbox!="",alertstate="firing"})
+        eval_time: 2m
+        exp_samples: [{labels: '{alertname="MailroomJobsSetAside",mailbox="jobs.aside"}', value: 1}]
+      - expr: count(ALERTS{mailbox!=""})
+        eval_time: 6m
+        exp_samples: []
+
+  - name: postponed jobs raise an alert only if no job succeeds
+    interval: 30s
+    input_series:
+      - {series: 'mailroom_mailbox_delayed_messages{instance="n1",mailbox="broken"}', values: '1+1x40'}
+      - {series: 'mailroom_mailbox_delivered_messages_total{instance="n1",mailbox="broken"}', values: '1+1x40'}
+      - {series: 'mailroom_mailbox_acked_messages_total{instance="n1",mailbox="broken"}', values: '7x40'}
+      - {series: 'mailroom_mailbox_delayed_messages{instance="n1",mailbox="busy"}', values: '1x40'}
+      - {series: 'mailroom_mailbox_delivered_messages_total{instance="n1",mailbox="busy"}', values: '1+1x40'}
+      - {series: 'mailroom_mailbox_acked_messages_total{instance="n1",mailbox="busy"}', values: '0+1x40'}
+      - {series: 'mailroom_mailbox_delayed_messages{instance="n1",mailbox="quiet"}', values: '0 1x40'}
+      - {series: 'mailroom_mailbox_delivered_messages_total{instance="n1",mailbox="quiet"}', values: '0 1x40'}
+      - {series: 'mailroom_mailbox_acked_messages_total{instance="n1",mailbox="quiet"}', values: '0x40'}
+    promql_expr_test:
+      - expr: count by (alertname, mailbox) (ALERTS{mailbox!="",alertstate="firing"})
+        eval_time: 12m
+        exp_samples: [{labels: '{alertname="MailroomNoJobSucceeds",mailbox="broken"}', value: 1}]
+
   - name: a sick node is named, also if it misses scrapes
     interval: 30s
     input_series:

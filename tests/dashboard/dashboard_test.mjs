@@ -88,7 +88,7 @@ async function aMailboxCanBeChanged(page) {
 }
 
 async function unverifiedOriginsAreListedFirst(page) {
-    await mailroom('publish', 'emails', 'planted', '--header', 'mailroom-dead-mailbox=emails');
+    await mailroom('publish', 'emails', 'planted', '--header', 'mailroom-dead-mailbox=orders');
     await page.getByLabel('Target').fill('');
     await page.getByLabel('Unverified origins').selectOption('ask');
     await press(page, 'Redrive'); // the question is dismissed
@@ -98,9 +98,9 @@ async function unverifiedOriginsAreListedFirst(page) {
         return dialog.message();
     });
     await press(page, 'Redrive');
-    assert.match(await asked, /emails: 1 message/);
+    assert.match(await asked, /orders: 1 message/);
     await page.getByText('Moved 1 message.').waitFor();
-    await mailroom('mailbox', 'purge', 'emails');
+    await mailroom('consume', 'orders', '--count', '1');
 }
 
 // The API cuts this body inside a character.
@@ -250,7 +250,7 @@ async function aUserSeesItsOwn(admins) {
 }
 
 async function droppedJobsAreShown(page) {
-    await mailroom('mailbox', 'create', 'fragile', '--max-deliveries', '1');
+    await mailroom('mailbox', 'create', 'fragile', '--max-deliveries', '1', '--durability', 'none');
     await mailroom('publish', 'fragile', 'bad', '--id', '<img src=x>');
     await mailroom('consume', 'fragile', '--count', '1', '--exec', 'exit 1');
     await row(page, 'fragile').locator('.warn').filter({ hasText: '1 dropped after the last attempt' }).waitFor();
@@ -260,6 +260,52 @@ async function droppedJobsAreShown(page) {
     await visit(page, {});
     await mailroom('mailbox', 'delete', 'fragile');
     await row(page, 'fragile').waitFor({ state: 'detached' });
+}
+
+async function aRedriveLeavesWhatCannotGoBack(page) {
+    await mailroom('mailbox', 'create', 'shared');
+    await mailroom('publish', 'shared', 'stray');
+    for (const [source, count] of [['deleted', '1'], ['five', '5'], ['two', '2']]) {
+        await mailroom('mailbox', 'create', source, '--dead-letter', 'shared');
+        await mailroom('publish', source, 'job', '--count', count);
+        await mailroom('consume', source, '--count', count, '--exec', 'exit 65');
+    }
+    await eventually('the dead letters', async () => await ready('shared') === 9);
+    await mailroom('mailbox', 'delete', 'deleted');
+    await visit(page, { mailbox: 'shared' });
+    await page.getByRole('heading', { name: 'shared' }).waitFor();
+    await page.getByLabel('Target').fill('shared');
+    page.once('dialog', dialog => dialog.accept());
+    await press(page, 'Redrive');
+    await page.locator('.failed').filter({ hasText: /Moved 0 messages. 9 stayed; .*it is there already/ }).waitFor();
+    await page.getByLabel('Target').fill('five');
+    await press(page, 'Redrive'); // the question is dismissed
+    await page.getByLabel('Target').fill('');
+    await press(page, 'Redrive');
+    await page.locator('.failed').filter({ hasText: /Moved 7 messages. 1 stayed; .*no valid header.* 1 stayed; .*'deleted'/ }).waitFor();
+    assert.deepEqual([await ready('five'), await ready('two'), await ready('shared')], [5, 2, 2]);
+    await visit(page, {});
+    for (const name of ['five', 'two', 'shared'])
+        await mailroom('mailbox', 'delete', name);
+    await row(page, 'shared').waitFor({ state: 'detached' });
+}
+
+async function anAsideLeadsToItsRedrive(page) {
+    await mailroom('mailbox', 'create', 'plain');
+    await mailroom('publish', 'plain', 'bad');
+    await mailroom('consume', 'plain', '--count', '1', '--exec', 'exit 65');
+    await row(page, 'plain.aside').locator('.warn').filter({ hasText: '1 failed' }).waitFor();
+    await row(page, 'plain').getByRole('link').click();
+    await page.locator('.finding.warn').filter({ hasText: "the aside 'plain.aside' holds 1 message" }).waitFor();
+    await page.getByRole('link', { name: 'Show and redrive the failed messages' }).click();
+    await page.getByRole('heading', { name: 'plain.aside' }).waitFor();
+    await press(page, 'Redrive');
+    await page.getByText('Moved 1 message.').waitFor();
+    assert.equal(await ready('plain'), 1);
+    await visit(page, {});
+    for (const name of ['plain', 'plain.aside'])
+        await mailroom('mailbox', 'delete', name);
+    await row(page, 'plain.aside').waitFor({ state: 'detached' });
 }
 
 async function deadLettersAreNoTrouble(page) {
@@ -336,7 +382,8 @@ async function test() {
         aMailboxCanBeChanged, unverifiedOriginsAreListedFirst,
         longTextOfAnotherSubscriptionIsShown, otherPagesChangeNothing,
         exchangesAndConnectionsAreListed, declaredNamesAreShownAndFound, oneVirtualHostWithLongNames, wholeMessagesAreShown,
-        aUserSeesItsOwn, droppedJobsAreShown, deadLettersAreNoTrouble, namesDoNotReverseEvents, looksGoodEverywhere,
+        aUserSeesItsOwn, droppedJobsAreShown, aRedriveLeavesWhatCannotGoBack, anAsideLeadsToItsRedrive,
+        deadLettersAreNoTrouble, namesDoNotReverseEvents, looksGoodEverywhere,
         theMeterShowsTheBacklog, aNodeDies, theNodeOfThePageDies]) {
         await check(page);
         step(check.name);

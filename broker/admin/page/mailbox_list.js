@@ -22,10 +22,11 @@ function ageOf(mailbox) {
     return times.length ? duration((nodeNow() - Math.min(...times)) / 1000) : '';
 }
 
-const Status = ({ mailbox: { verdict, scheduled, reader_lag, skipped, exhausted, emptied } }) => html`
+const Status = ({ mailbox: { verdict, scheduled, reader_lag, skipped, aside, exhausted, emptied } }) => html`
     <span class=${`state ${tone(verdict)}`} title=${printable([verdict.summary, verdict.advice].filter(Boolean).join('. '))}>${
         status(verdict)}</span>
     ${verdict.level !== 'ok' && verdict.subscription && verdict.subscription !== 'default' && html`<small>${verdict.subscription}</small>`}
+    ${aside > 0 && html`<small><span class="state warn">${brief(aside)} failed: redrive before they are dropped</span></small>`}
     ${exhausted > 0 && html`<small><span class="state warn">${brief(exhausted)} dropped after the last attempt</span></small>`}
     ${emptied > 0 && html`<small><span class="state warn">emptied by a failure</span></small>`}
     ${scheduled > 0 && html`<small>${brief(scheduled)} scheduled</small>`}

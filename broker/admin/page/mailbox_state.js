@@ -22,11 +22,16 @@ const earliest = times => times.filter(Boolean).sort()[0];
 
 // ---- why messages are not delivered ----
 
-const isLoss = ({ code }) => code === 'exhausted' || code === 'emptied';
+const isAside = ({ code }) => code === 'aside';
+const warns = finding => finding.code === 'exhausted' || finding.code === 'emptied' || isAside(finding);
+
+// On the page of the aside itself, the finding names no other mailbox.
+const ToAside = ({ mailbox, findings }) => findings.some(f => isAside(f) && f.text.includes(`'${mailbox}.aside'`))
+    && html`<div class="remedy"><a href=${link({ mailbox: `${mailbox}.aside` })}>Show and redrive the failed messages</a></div>`;
 
 // The node decides the state and the advice. The findings add details.
 const Explanation = ({ explanation: { verdict, findings }, mailbox, may }) => html`<div class=${`finding card ${
-    findings.some(isLoss) ? 'warn' : tone(verdict)}`}>
+    findings.some(warns) ? 'warn' : tone(verdict)}`}>
     <p><b>${status(verdict)}:</b> <${Text} text=${verdict.summary} /></p>
     ${verdict.advice && html`<p class="advice"><${Text} text=${verdict.advice} /></p>`}
     ${verdict.place && html`<div class="remedy">
@@ -34,6 +39,7 @@ const Explanation = ({ explanation: { verdict, findings }, mailbox, may }) => ht
         ${may.set_aside && html`<${SetAside} key=${verdict.place} mailbox=${mailbox} subscription=${verdict.subscription} place=${verdict.place} />`}</div>`}
     <ul>${findings.filter(f => f.text !== verdict.summary).map(f => html`<li><${Text} text=${f.text} />${
         f.advice && f.advice !== verdict.advice && html`<p class="advice"><${Text} text=${f.advice} /></p>`}</li>`)}</ul>
+    <${ToAside} mailbox=${mailbox} findings=${findings} />
 </div>`;
 
 function chartsFor(mailbox, onlyReaders) {

@@ -59,6 +59,13 @@ void explain_all_partitions(struct explain *x);
 /* Adds notes about replicas, which hold up no message. */
 void explain_replicas(struct explain *x);
 
+/* ---- explain_aside.c ---- */
+
+/* Adds a note if the mailbox's aside, or the mailbox itself as an aside, holds letters. */
+void explain_aside(struct explain *x);
+/* Returns why the mailbox cannot have the aside that it needs, or NULL. */
+const char *aside_obstacle(struct explain *x);
+
 /* ---- explain_batches.c ---- */
 
 /* Adds a note if a few unsettled messages keep many settled ones stored. */
