@@ -49,11 +49,11 @@ STORY(mailbox, a_back_off_adds_nothing_to_the_longest_wait, WORLD()) {
     world_settle_with(
         w, 'A', (struct mailbox_settlement){.kind = SETTLE_NACK, .count = 1, .epoch = 1, .delay = 10 * USEC_S});
     cr_expect(eq(i64, world_stats(w).oldest, 0));
-    world_wait(w, 8 * USEC_S);
+    world_wait(w, 9800 * USEC_MS);
     world_publish_next(w, 1);
     int64_t second = WORLD_STAMP + w->now;
     cr_expect(eq(i64, world_stats(w).oldest, second));
-    world_wait(w, 3 * USEC_S);
+    world_wait(w, 400 * USEC_MS);
     cr_expect(eq(u64, world_stats(w).delayed, 0));
     cr_expect(eq(i64, world_stats(w).oldest, second));
     world_ack(w, 'A', 1, 1);
