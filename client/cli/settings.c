@@ -105,6 +105,10 @@ void print_settings(const mr_declared *declared) {
             snprintf(note + strlen(note), sizeof note - strlen(note), " (%s)", effect);
         row += print_setting(row, &shown, note);
     }
+    if (in_force.no_backoff)
+        puts("  retry-backoff   off");
+    if (in_force.no_isolation)
+        puts("  isolate-retries off");
     if (in_force.keeps_unrouted)
         puts("  " POLICY_KEY_STRATEGY " at-least-once");
 }
