@@ -56,6 +56,8 @@ STORY(mailbox, a_back_off_adds_nothing_to_the_longest_wait, WORLD()) {
     world_wait(w, 400 * USEC_MS);
     cr_expect(eq(u64, world_stats(w).delayed, 0));
     cr_expect(eq(i64, world_stats(w).oldest, second));
+    world_credit(w, 'A', 10);
+    cr_expect(eq(u64, world_stats(w).leased, 2));
     world_ack(w, 'A', 1, 1);
     cr_expect(eq(i64, world_stats(w).oldest, due));
     world_clear_trace(w);
