@@ -39,11 +39,12 @@ class Shown(harness.Case):
         self.do('mailbox create @ --retry-backoff 20ms..20ms', 'publish @ bad --count 3')
         self.cluster.background(f'consume {self.name} --exec false', stderr=subprocess.DEVNULL)
         self.assertIn('fails again and again', self.finding(self.name, 'failing'))
-        until(lambda: self.cluster['n1'].metric('mailroom_mailbox_state', mailbox=self.name, state='failing'), 'the metric')
+        until(lambda: self.cluster['n1'].metric('mailroom_mailbox_state', mailbox=self.name, state='failing'))
 
     def test_an_aside_shows_until_it_is_redriven(self):
         aside = f'{self.name}.aside'
-        self.do('mailbox create @ --max-deliveries 1 --max-bytes 1MiB', 'publish @ bad', 'consume @ --count 1 --exec false')
+        self.do('mailbox create @ --max-deliveries 1 --max-bytes 1MiB', 'publish @ bad',
+                'consume @ --count 1 --exec false')
         for mailbox in self.name, aside:
             self.assertRegex(self.finding(mailbox, 'aside'),
                              rf"'{aside}' holds 1 message .*expires in 1[34]d.*beyond 1 ?MiB.*mailbox redrive {aside}'")
