@@ -132,8 +132,16 @@ static const char *key_at(const struct route_message *m, size_t i) {
     return i ? m->more_keys[i - 1] : m->key;
 }
 
+static bool is_unbound(const struct route_message *m, const struct binding *b) {
+    char name[NAME_BYTES_MAX + 2] = "";
+    name_copy(name + 1, b->mailbox);
+    return !b->to_exchange && memmem(m->unbound->data, m->unbound->size, name, strlen(b->mailbox) + 2);
+}
+
 static void follow(void *walk, const struct binding *b) {
     struct walk *w = walk;
+    if (w->message && w->message->unbound && is_unbound(w->message, b))
+        return;
     w->matched = true;
     w->out->steps += b->to_exchange ? STOP_STEPS : TARGET_STEPS;
     if (b->to_exchange)
@@ -195,6 +203,7 @@ static void visit(struct walk *w, const struct exchange *e) {
                 follow(w, b);
         }
     }
+    w->out->spares_alternate |= w->matched && e->alternate[0];
     if ((!m || !w->matched) && e->alternate[0])
         visit_later(w, exchanges_find(w->table, e->alternate));
 }
@@ -222,7 +231,7 @@ static void keep_each_once(struct routes *r) {
 bool route_targets(const struct exchanges *x, const char *exchange, const struct route_message *message,
                    struct routes *out) {
     out->count = out->steps = 0;
-    out->by_key = out->by_headers = out->by_history = out->too_costly = false;
+    out->by_key = out->by_headers = out->by_history = out->spares_alternate = out->too_costly = false;
     if (message && route_is_default(exchange)) {
         out->by_key = true;
         xgrow(&out->addresses, &out->addresses_capacity, message->more_keys_count + 1,

@@ -22,6 +22,7 @@ struct route_message {
     size_t more_keys_count;
     const struct route_header *headers;
     size_t headers_count;
+    const struct encoder *unbound; /* NULL, or mailboxes whose bindings do not count: NUL, then each with a NUL */
 };
 
 struct route_target {
@@ -40,6 +41,7 @@ struct routes {
     size_t steps;            /* the work of finding them; a step is about one look at a binding or word */
     bool by_key, by_headers; /* these parts of the message have had a say */
     bool by_history;         /* so has a header that a death sets: see death_header_is_history */
+    bool spares_alternate;   /* a binding has matched in an exchange that has an alternate */
     bool too_costly;         /* the message has further keys, and some were not tried: see ROUTE_STEPS_MAX */
 };
 
