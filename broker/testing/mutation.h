@@ -125,6 +125,7 @@
     X(priority_ignored, "the highest priority is delivered first: urgent messages wait") \
     X(ids_in_flight_ignored, "an id counts from its proposal on: a repeated publish is stored twice") \
     X(default_window_by_id_alone, "the default window compares whole messages: another one with the id is lost") \
+    X(named_window_forgets, "only the default window forgets early: a repeated publish is stored twice") \
     X(ids_not_in_checkpoint, "checkpoints contain the ids: a repeated publish is stored twice") \
     X(done_after_one_target, "a dead letter ends when all its targets have stored it: the others never get it") \
     X(log_time_from_wall, "a new leader continues the log time: after a step of a clock, messages expire early") \

@@ -39,6 +39,13 @@ static void check_id(struct sim *s, uint64_t partition, int64_t now, uint8_t id)
     *stored = now;
 }
 
+/* No two messages of the simulator have the same body, so only a named window may leave one out. */
+void jobs_check_filtered(struct sim *s, uint64_t partition, const struct batch_header *h) {
+    bool is_filtered = h->flags & BATCH_FLAG_FILTERED && !(h->flags & BATCH_FLAG_DEAD_LETTER);
+    if (is_filtered && !check_log(s, partition)->jobs.dedup_window)
+        sim_violation(s, "unique", "p%d: a message that repeats no other is left out", (int)partition);
+}
+
 void jobs_committed(struct sim *s, uint64_t partition, const struct batch_header *h, uint32_t number,
                     const struct batch_message *m, const struct stamp *stamp) {
     struct log *log = check_log(s, partition);

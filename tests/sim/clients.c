@@ -114,6 +114,7 @@ void clients_free(struct sim *s) {
         free(s->clients->consumers[i].held);
     sim_readers_free(s);
     free(s->clients->owner);
+    free(s->clients->unbound);
     free(s->clients->late);
     free(s->clients->tenant);
     free(s->clients);

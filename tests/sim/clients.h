@@ -168,6 +168,7 @@ struct clients {
     struct tenant *tenant;    /* NULL: none */
     struct late *late;        /* NULL: none */
     struct owner *owner;      /* NULL: none */
+    struct unbound *unbound;  /* NULL: none */
     bool dead_letters_lost;   /* mailboxes were purged or deleted: their dead letters cannot be counted */
     uint64_t metadata_seen;   /* index of the newest metadata that life.c has seen */
 };

@@ -163,6 +163,7 @@
     X(time_in_merged)  /* a reader starts within one */                                                      \
     X(reader_overtaken)                                                                                      \
     X(reader_set_back) /* the log has lost messages that the reader had */                                   \
+    X(refused_unbound)                                                                                       \
     X(ids_known)                                                                                             \
     X(routed_dead_letters)                                                                                   \
     X(late_requests)                                                                                         \

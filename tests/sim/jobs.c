@@ -99,6 +99,8 @@ void jobs_start(struct sim *s) {
         sim_at(s, s->now + POLL_US, on_bind);
     else if (sim_chance(&s->work, 2000))
         owner_start(s);
+    else
+        unbound_start(s);
 }
 
 enum job_kind jobs_draw_batch(struct sim *s) {

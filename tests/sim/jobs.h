@@ -33,11 +33,15 @@ struct batch_attributes jobs_draw_message(struct sim *s, const struct box *b, en
 /* A message of a committed batch. If it has got an offset, its origin is recorded already. */
 void jobs_committed(struct sim *s, uint64_t partition, const struct batch_header *h, uint32_t number,
                     const struct batch_message *m, const struct stamp *stamp);
+void jobs_check_filtered(struct sim *s, uint64_t partition, const struct batch_header *h);
 void jobs_settings(struct job_log *l, const struct entry *e);
 void jobs_purged(struct job_log *l);
 void jobs_before_settings(struct process *p, const struct partition *at);
 void jobs_delivery(struct process *p, uint64_t partition, int subscription, uint64_t offset, uint64_t epoch);
 size_t jobs_waiting(const struct job_log *l);
+
+/* ---- unbound.c: unbound ---- */
+void unbound_start(struct sim *s);
 
 /* ---- owner.c: owned ---- */
 void owner_start(struct sim *s);
