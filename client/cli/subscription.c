@@ -118,7 +118,7 @@ const struct command command_subscription_list = {"subscription list", "MAILBOX"
 const struct command command_subscription_delete = {
     "subscription delete", "MAILBOX NAME",
     "delete a subscription and its unsettled messages\n"
-    "Other subscriptions keep theirs. A mailbox without subscriptions keeps only what it retains.\n",
+    "Other subscriptions keep theirs. Without subscriptions and retention, publishes are refused.\n",
     delete};
 const struct command command_subscription_pause = {
     "subscription pause", "MAILBOX NAME",
