@@ -208,7 +208,8 @@ class Files(harness.Case):
         misspelt = self.cluster.cli('mailbox import', self.name, input='{"body": "", "prority": 1}\n' * 2)
         self.assertEqual(misspelt.stderr.count('"prority" is unknown'), 1)
         self.cluster.cli('subscription delete', self.name, 'default')
-        self.assertIn('keeps no message', self.cluster.cli('mailbox import', self.name, input=export).stderr)
+        refused = self.cluster.cli('mailbox import', self.name, input=export, check=False)
+        self.assertEqual((refused.returncode, 'stores nothing' in refused.stderr), (1, True))
 
     def test_import_warns_if_drop_oldest_removes_messages(self):
         def warnings(name, count):

@@ -5,7 +5,6 @@
 import pika
 
 import harness
-from harness import until
 
 
 class Meaning(harness.Case):
@@ -32,18 +31,6 @@ class Meaning(harness.Case):
                  for queue in ('slow', 'slower', 'quick', 'both')}
         self.assertEqual({queue: (p['messages'], p['scheduled']) for queue, p in shown.items()},
                          {'slow': (0, 2), 'slower': (0, 2), 'quick': (1, 0), 'both': (1, 1)})
-
-    def test_a_publish_to_a_missing_subscription_has_an_event(self):
-        self.cluster.cli('mailbox create orders')
-        with self.cluster['n1'].pika() as connection:
-            channel = connection.channel()
-            channel.confirm_delivery()
-            for queue in ('orders/default', 'orders/typo'):
-                channel.basic_publish('', queue, 'x')
-        self.assertEqual(self.cluster.json('mailbox show orders')['partitions'][0]['messages'], 2)
-        event, = until(lambda: [line for line in self.cluster.cli('--json events').stdout.splitlines()
-                                if 'name-mismatch' in line])
-        self.assertIn("'orders/typo'", event)
 
     def test_an_import_stores_every_message_whatever_its_id(self):
         self.cluster.cli('mailbox create source')

@@ -96,9 +96,9 @@ class Causes(harness.Case):
             channel.basic_publish('', self.name, 'x', pika.BasicProperties(message_id='reply-1'))
         self.assertRegex(self.event('deleted')['text'], 'dropped 1 message .*id "reply-1"$')
 
-    def test_published_for_nobody(self):
-        self.do('mailbox create @ --no-default', 'publish @ x --id a')
-        self.assert_routine('no-subscriber', 'dropped 1 message .*id "a"$')
+    def test_due_for_nobody(self):
+        self.do('mailbox create @ --no-default', 'publish @ x --id a --delay 1ms')
+        self.assertRegex(self.event('no-route')['text'], 'dropped 1 message .*id "a"$')
 
     def test_no_route_for_a_dead_letter(self):
         self.do('exchange create @ --type fanout', 'mailbox create @ --max-deliveries 1 --dead-letter-exchange @',

@@ -36,7 +36,7 @@ class PartitionSize(harness.Case):
         self.await_warning('partition q/0 on node n1 is 9')
         results = (self.do(f'--timeout 2s publish q x --id b{i}- --count 2000', check=False) for i in range(20))
         refusal = next(itertools.dropwhile(lambda result: not result.returncode, results))
-        self.assertIn('as many messages as can be copied', refusal.stderr)
+        self.assertIn('as many messages and ids as can be copied', refusal.stderr)
         self.await_warning('partition q/0 on node n1 is full')
         self.assertIn('partition-full', self.codes('q'))
 

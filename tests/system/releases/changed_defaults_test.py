@@ -4,6 +4,7 @@
 import harness
 import earlier
 import upgrading
+from harness import until
 from upgrading import finish, switch
 
 BY_NAME = harness.ROOT / 'tests/system/library/abi/by_name.c'
@@ -47,6 +48,29 @@ class Defaults(upgrading.Case):
         for mailbox, route in ('old', 'key'), ('new', 'round-robin'):
             refused = self.cluster.cli(f'mailbox create {mailbox} --partitions 4 --route {route}', check=False)
             self.assertIn('different route', refused.stderr)
+
+    def test_only_new_mailboxes_get_the_default_window(self):
+        self.old_cli('mailbox create old')
+        switch(self.cluster['n1'], 'next')
+        self.do('mailbox create in-trial')
+        finish(self.cluster)
+        self.do('mailbox create new', 'mailbox create off', 'mailbox update old --ttl 1h')
+        self.old_cli('mailbox create by-old-program')
+        self.old_cli('mailbox create new')
+        self.old_cli('mailbox update off --dedup-window 0s')
+        for mailbox, duplicates in {'old': 0, 'in-trial': 0, 'new': 1, 'by-old-program': 1, 'off': 0}.items():
+            self.old_cli(f'publish {mailbox} x --id a')
+            self.assertEqual(self.cluster.json(f'publish {mailbox} x --id a')['duplicates'], duplicates, mailbox)
+
+    def test_an_unbound_mailbox_refuses_after_the_trial_and_spoils_no_fan_out(self):
+        self.do('mailbox create idle --no-default', 'mailbox create live', 'exchange bind amq.fanout idle',
+                'exchange bind amq.fanout live')
+        switch(self.cluster['n1'], 'next')
+        self.do('publish idle x')
+        finish(self.cluster)
+        until(lambda: 'stores nothing' in self.old_cli('publish idle x', check=False).stderr)
+        self.old_cli('publish key x --exchange amq.fanout')
+        self.assertEqual(harness.bodies(self.cluster.consume('live', 1)), ['x'])
 
     def test_a_named_default_is_a_choice_during_the_trial_and_after_a_rollback(self):
         self.do('policy set all . --max-messages 5 --overflow drop-oldest', 'mailbox create switched',

@@ -124,23 +124,58 @@ STORY(ids, a_refused_id_is_not_remembered, JOBS(.settings = {.dedup_window = USE
     EXPECT(w, "refused j/1 FULL\nreceipt j/2 at 0\nreceipt j/3 at 1 -0\n");
 }
 
-STORY(ids, a_full_table_refuses_new_ones_until_they_expire, JOBS(.settings = {.dedup_window = USEC_S})) {
+static void publish_ids(struct world *w, uint32_t thousands) {
     enum { COUNT = 1000 };
     static struct batch_attributes messages[COUNT];
     static uint32_t ids[COUNT];
-    for (uint32_t i = 0; i < MAILBOX_IDS_MAX; i++) {
+    for (uint32_t i = 0; i < thousands * COUNT; i++) {
         ids[i % COUNT] = i;
         messages[i % COUNT].id = (struct batch_string){(const char *)&ids[i % COUNT], sizeof *ids};
         if (i % COUNT == COUNT - 1)
             world_publish_with(w, messages, COUNT);
     }
     world_clear_trace(w);
+}
+
+STORY(ids, a_million_are_the_limit_only_before_the_upgrade, JOBS(.settings = {.dedup_window = USEC_S})) {
+    publish_ids(w, 1000);
     PUBLISH(w, {ID("new")});
     PUBLISH(w, {ID("\0\0\0\0")});
-    EXPECT(w, "refused j/1001 FULL\nreceipt j/1002 at 1000000 -0\n");
-    cr_expect(gt(sz, mailbox_memory(w->follower), 32 * MIB));
+    mailbox_use_level(w->leader, RELEASE_LEVEL);
+    PUBLISH(w, {ID("new")});
+    EXPECT(w, "refused j/1001 FULL\nreceipt j/1002 at 1000000 -0\nreceipt j/1003 at 1000000\n");
+    cr_expect(gt(sz, mailbox_memory(w->follower), 80000000));
     world_wait(w, 12 * USEC_S);
     cr_expect(lt(sz, mailbox_memory(w->follower), MIB));
+}
+
+#define DEFAULT_WINDOW WORLD(.level = RELEASE_LEVEL, .settings = {.drops_repeats = true})
+
+STORY(ids, the_default_window_knows_exact_repeats_for_two_minutes, DEFAULT_WINDOW) {
+    PUBLISH(w, {ID("a")}, {ID("a")}, {ID("a"), .priority = 1});
+    world_wait(w, 119 * USEC_S);
+    world_restart(w);
+    PUBLISH(w, {ID("a")});
+    world_wait(w, USEC_S);
+    PUBLISH(w, {ID("a")});
+    EXPECT(w, "receipt j/1 at 0 -1\nreceipt j/2 at 2 -0\nreceipt j/3 at 2\n");
+}
+
+STORY(ids, the_default_window_forgets_its_oldest_if_memory_is_short, DEFAULT_WINDOW) {
+    publish_ids(w, 200);
+    PUBLISH(w, {ID("newest")});
+    size_t before = mailbox_id_memory(w->follower);
+    w->pressure.memory_half_full = true;
+    world_turn(w);
+    cr_expect(lt(sz, mailbox_id_memory(w->follower), before));
+    cr_expect(gt(sz, mailbox_id_memory(w->follower), 4 * MIB));
+    w->pressure.memory_full = true;
+    world_turn(w);
+    cr_expect(lt(sz, mailbox_id_memory(w->follower), 4 * KIB));
+    w->pressure = (struct mailbox_pressure){0};
+    world_clear_trace(w);
+    PUBLISH(w, {ID("newest")}, {ID("\0\0\0\0")});
+    EXPECT(w, "receipt j/202 at 200001 -0\n");
 }
 
 STORY(retries, the_wait_doubles_up_to_its_maximum,
