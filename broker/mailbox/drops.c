@@ -272,7 +272,7 @@ static void report_unwanted(struct dispatcher *d, const struct entry *e) {
     batch_read_header(body_head(e->body), &h);
     if (h.version == BATCH_VERSION_MERGED || h.flags & BATCH_FLAG_SCHEDULED)
         return;
-    notify(d, &(struct mailbox_drop){.cause = DROPPED_UNROUTABLE,
+    notify(d, &(struct mailbox_drop){.cause = DROPPED_DELETED,
                                      .messages = h.count,
                                      .sample = {.known = true, .offset = h.base_offset, .body = e->body}});
 }

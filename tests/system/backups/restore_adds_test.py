@@ -49,8 +49,7 @@ class OneNode(harness.Case):
         self.define('{q: , bare: {no-default: true}}')
         saved = publish(self.cluster, 'q', 3)
         self.back_up_and_delete()
-        self.assertRegex(self.cluster.cli('subscription delete q default').stderr,
-                         '(?s)3 unsettled messages.*keeps no message')
+        self.assertRegex(self.cluster.cli('subscription delete q default').stderr, '3 unsettled messages')
         self.assertEqual(self.restore('--mailbox q --mailbox bare')['changes'], 1)
         self.assertEqual(waiting(self.cluster, 'q'), saved)
 

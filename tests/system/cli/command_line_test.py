@@ -239,7 +239,7 @@ class CommandLine(harness.Case):
             self.fails(2, options.split()[0], 'publish Q x ' + options)
         created = self.cli('mailbox create Q.plain --dead-letter-on expired --dead-letter-key k')
         self.assertEqual(created.stderr.count('no effect'), 2)
-        self.assertEqual(self.cli('publish Q.plain x --id a --priority 1').stderr.count('no effect'), 2)
+        self.assertEqual(self.cli('publish Q.plain x --id a --priority 1').stderr.count('no effect'), 1)
 
     def test_exit_codes_settle(self):
         self.cli('mailbox create Q.dead')

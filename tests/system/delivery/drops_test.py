@@ -98,7 +98,7 @@ class Causes(harness.Case):
 
     def test_due_for_nobody(self):
         self.do('mailbox create @ --no-default', 'publish @ x --id a --delay 1ms')
-        self.assertRegex(self.event('no-route')['text'], 'dropped 1 message .*id "a"$')
+        self.assert_routine('deleted', 'dropped 1 message .*id "a"$')
 
     def test_no_route_for_a_dead_letter(self):
         self.do('exchange create @ --type fanout', 'mailbox create @ --max-deliveries 1 --dead-letter-exchange @',

@@ -130,7 +130,7 @@ STORY(drops, without_a_subscription, DROPS(.settings = {0})) {
     world_turn(w);
     REPORTED("deleted 2 (0 exhausted), offset 0\n");
     world_publish_next(w, 3);
-    REPORTED("unroutable 3 (0 exhausted), offset 2\n");
+    REPORTED("deleted 3 (0 exhausted), offset 2\n");
 }
 
 STORY(drops, the_end_of_retention_is_none, DROPS(.settings = {.no_default = true, .retain_time = USEC_S})) {
