@@ -26,6 +26,7 @@ cluster_sources = files(
   'memory_bounds.c',
   'metadata.c',
   'metadata_apply.c',
+  'metadata_asides.c',
   'metadata_codec.c',
   'metadata_policies.c',
   'metadata_quotas.c',

@@ -6,7 +6,7 @@
 #include "base/check.h"
 #include "base/hash.h"
 #include "base/xalloc.h"
-#include "cluster/metadata_private.h"
+#include "cluster/metadata_asides.h"
 
 /* Exists while the host has a mailbox. */
 struct vhost_contents {
@@ -50,10 +50,24 @@ bool metadata_is_queue(const char *mailbox, const struct mailbox_settings *s) {
     return !s->owner[0] || !route_is_for_replies(mailbox);
 }
 
+/* An aside counts as a queue only while its mailbox is missing. */
+static void count_aside_of(struct metadata *m, const struct metadata_mailbox *source, bool counts) {
+    char name[NAME_BYTES_MAX + 1];
+    struct mailbox_slot *aside = aside_name(source->name, name) ? metadata_slot_named(m, name) : NULL;
+    if (!aside || !aside->mailbox.settings.aside || source->settings.aside)
+        return;
+    struct vhost_contents *c = contents_find(m, name);
+    c->queues = c->queues - aside->is_queue + counts;
+    aside->is_queue = counts;
+}
+
 void metadata_contents_add(struct metadata *m, struct mailbox_slot *slot) {
     struct vhost_contents *c = contents_get(m, slot->mailbox.name);
     slot->is_queue = metadata_is_queue(slot->mailbox.name, &slot->mailbox.settings);
+    if (slot->mailbox.settings.aside && asides_source(m, slot->mailbox.name))
+        slot->is_queue = false;
     c->queues += slot->is_queue;
+    count_aside_of(m, &slot->mailbox, false);
     avl_insert(&c->mailboxes, &slot->in_vhost, NULL);
 }
 
@@ -61,6 +75,7 @@ void metadata_contents_remove(struct metadata *m, struct mailbox_slot *slot) {
     struct vhost_contents *c = contents_find(m, slot->mailbox.name);
     CHECK(c);
     c->queues -= slot->is_queue;
+    count_aside_of(m, &slot->mailbox, true);
     avl_remove(&c->mailboxes, &slot->in_vhost);
     contents_drop_if_empty(m, c);
 }

@@ -4,7 +4,7 @@
  * LEVEL or FORM, and old logs hold these commands. So a released migration never changes.
  */
 #include "base/level.h"
-#include "cluster/metadata_apply.h"
+#include "cluster/metadata_asides.h"
 
 bool metadata_awaits_migration(const struct metadata *m) {
     return m->cluster_id && m->level < LEVEL_OLDEST;
@@ -133,6 +133,14 @@ static void mailboxes_take_safe_defaults(struct apply *a) {
     }
 }
 
+/* Tells the mailboxes that `mailbox set-aside` has made from others with the name of an aside. */
+static void mailboxes_become_asides(struct apply *a) {
+    const struct metadata_mailbox *b;
+    for (uint64_t after = 0; (b = metadata_mailbox_next(a->m, after)); after = b->id)
+        if (asides_source(a->m, b->name))
+            asides_adopt(a, metadata_slot_named(a->m, b->name));
+}
+
 /* ---- all migrations ---- */
 
 static bool is_crossed(uint32_t step, uint32_t from, uint32_t to) {
@@ -155,6 +163,8 @@ void migrate_to_level(struct apply *a, uint32_t level) {
         streams_take_caps(a);
     if (is_crossed(STORED_FORWARDING_SETTING, from, level))
         queues_forward_refused(a);
-    if (is_crossed(STORED_SAFE_DEFAULTS, from, level))
+    if (is_crossed(STORED_SAFE_DEFAULTS, from, level)) {
         mailboxes_take_safe_defaults(a);
+        mailboxes_become_asides(a);
+    }
 }

@@ -1,7 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "front/access.h"
 
+#include "client/lib/admin/admin.h"
 #include "client/lib/proxy/proxy.h"
+#include "model/aside.h"
+
+enum { RESOLVE_MS = 1000 };
 
 struct access access_of(mr_client *client) {
     bool logs_in;
@@ -21,12 +25,30 @@ void access_tag_name(mr_client *client, const char *user, char *name, size_t siz
     route_name_tag(name, size, access_of(client).of_node ? "(node)" : user);
 }
 
-enum user_answer access_on(mr_client *client, enum user_action action, struct user_object object) {
+static enum user_answer decide(mr_client *client, enum user_action action, struct user_object object) {
     bool logs_in;
     const struct user *u = proxy_user_lock(client, &logs_in);
     enum user_answer answer = user_allows(u || logs_in ? u : user_unrestricted, action, object);
     proxy_user_unlock(client);
     return answer;
+}
+
+/* The gateway is asked whether a mailbox is an aside only if the answer depends on that. */
+enum user_answer access_on(mr_client *client, enum user_action action, struct user_object object) {
+    enum user_answer answer = decide(client, action, object);
+    char source[ROUTE_NAME_BYTES];
+    const mr_resolved *found;
+    if (object.kind != OBJECT_MAILBOX || object.aside || !aside_source(object.stored, source))
+        return answer;
+    object.aside = true;
+    enum user_answer as_aside = decide(client, action, object);
+    if (as_aside == answer)
+        return answer;
+    if (mr_mailbox_resolve(client, object.stored, RESOLVE_MS, &found, NULL) != MR_OK)
+        return ANSWER_NO;
+    bool is_aside = found->settings && internal_in_force(found->declared).aside;
+    mr_info_free(found);
+    return is_aside ? as_aside : answer;
 }
 
 bool access_allows(mr_client *client, enum user_action action, const char *prefix) {

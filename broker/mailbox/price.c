@@ -2,6 +2,8 @@
 /* Counts the stored messages that other settings would remove. It follows the rules of limits.c, expiry.c and
  * lifetime.c, and changes nothing. */
 #include "base/minmax.h"
+#include "mailbox/aside.h"
+#include "mailbox/deaths.h"
 #include "mailbox/dispatcher.h"
 #include "model/removal.h"
 
@@ -142,14 +144,28 @@ static uint64_t excess_under(struct count *c, const struct mailbox_settings *s) 
 
 /* ---- dead letters and retained messages ---- */
 
+/* Counts the dying messages of [first, end) that no aside would keep. */
+static uint64_t count_unkept(struct count *c, const struct queue *q, uint64_t first, uint64_t end) {
+    struct returned history;
+    uint64_t unkept = 0;
+    if (aside_of(c->d) == ASIDE_NONE)
+        return end - first;
+    for (uint64_t next; first < end && c->steps-- > 0; first = next) {
+        next = returned_run(q->subscription, first, end, &history);
+        unkept += unattended(history.reason) ? next - first : 0;
+    }
+    return unkept;
+}
+
 static uint64_t count_stranded(struct count *c, const struct queue *q) {
-    uint64_t unrouted = 0;
-    if (dead_letters_wanted(c->before) && !dead_letters_wanted(c->after))
-        return q->counts[MESSAGE_DYING] + q->counts[MESSAGE_ROUTED];
-    for (struct range r = {0}; !c->after->keeps_unrouted && next_range(c, q, 1 << MESSAGE_DYING, &r) &&
-                               r.first < q->unrouted.below;)
-        unrouted += MIN(r.end, q->unrouted.below) - r.first;
-    return unrouted;
+    bool loses_target = dead_letters_wanted(c->before) && !dead_letters_wanted(c->after);
+    uint64_t kinds = 1 << MESSAGE_DYING | (loses_target ? 1 << MESSAGE_ROUTED : 0);
+    uint64_t below = loses_target ? UINT64_MAX : q->unrouted.below, stranded = 0;
+    if (!loses_target && c->after->keeps_unrouted)
+        return 0;
+    for (struct range r = {0}; next_range(c, q, kinds, &r) && r.first < below;)
+        stranded += count_unkept(c, q, r.first, MIN(r.end, below));
+    return stranded;
 }
 
 static uint64_t count_released(struct count *c) {

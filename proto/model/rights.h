@@ -59,6 +59,7 @@ struct user_object {
     bool lasting;         /* a mailbox that is known not to be temporary */
     /* Of a mailbox. NULL, "" and "default" stand for the mailbox itself. */
     const char *subscription;
+    bool aside; /* the mailbox is or would be the aside of NAME, so it has exactly the rights of NAME */
 };
 
 enum user_answer {

@@ -31,7 +31,7 @@ static void add_moves(mr_client *client, struct user_object mailbox, json_t *may
     char queue[ROUTE_NAME_BYTES], address[ROUTE_ADDRESS_BYTES];
     struct queue_names names;
     route_aside(mailbox.stored, mailbox.declared ? mailbox.declared : "", queue, address);
-    struct user_object aside = {OBJECT_MAILBOX, address, queue};
+    struct user_object aside = {OBJECT_MAILBOX, address, queue, .aside = true};
     if (route_candidates(address, &names))
         aside.stored = names.escaped[0] ? names.escaped : names.hashed;
     bool sets_aside =

@@ -6,8 +6,10 @@
 #include <stdarg.h>
 #include <stdio.h>
 
+#include "base/level.h"
 #include "base/log.h"
 #include "gateway/session/private.h"
+#include "model/aside.h"
 #include "model/permissions.h"
 
 void rights_begin(const struct session *s) {
@@ -65,19 +67,28 @@ bool rights_on(const struct session *s, enum user_action action, struct user_obj
         return rights_deny(s, text, "send this request");
     if (o.kind == OBJECT_NONE)
         return rights_deny(s, text, "do this: the right '%s' is required", words);
+    const char *why = o.aside ? ": an aside has the rights of the mailbox whose failed messages it keeps" : "";
     bool has_permissions = s->rights.user && s->rights.user->permissions_count;
     if (has_permissions && answer != ANSWER_FOREIGN && user_object_is_subscription(o))
         return rights_deny(s, text, "%s subscription '%.128s/%.128s'", words, o.stored, o.subscription);
     return rights_deny(s, text, "%s %s '%.128s'%s", words, o.kind == OBJECT_MAILBOX ? "mailbox" : "exchange",
-                       o.stored, answer == ANSWER_FOREIGN ? ": the name was generated for another user" : "");
+                       o.stored, answer == ANSWER_FOREIGN ? ": the name was generated for another user" : why);
+}
+
+/* Nobody without the rights of NAME may take the name of its aside. */
+static bool is_reserved_for_aside(const struct map *map, const char *name) {
+    char source[ROUTE_NAME_BYTES];
+    const struct map_mailbox *box = aside_source(name, source) ? map_find(map, source) : NULL;
+    return box && map->level >= GATE_SAFE_DEFAULTS && aside_is_wanted(&box->settings);
 }
 
 struct user_object rights_mailbox(const struct session *s, const char *name, const char *declared) {
     const struct map_mailbox *box = s->rights.all ? NULL : map_find(&s->gateway->map, name);
     if (!box)
-        return (struct user_object){OBJECT_MAILBOX, name, declared};
+        return (struct user_object){OBJECT_MAILBOX, name, declared,
+                                    .aside = !s->rights.all && is_reserved_for_aside(&s->gateway->map, name)};
     return (struct user_object){OBJECT_MAILBOX, name, route_queue_declared(name, box->settings.declared_name),
-                                .lasting = !box->settings.owner[0]};
+                                .lasting = !box->settings.owner[0], .aside = box->settings.aside};
 }
 
 bool rights_on_mailbox(const struct session *s, enum user_action action, const char *name,

@@ -24,6 +24,7 @@ struct partition_stored {
     struct stored_amount unreported;      /* the change since the last report */
     struct limited_vhost *vhost;          /* whose `unreported` includes that change; may be NULL */
     struct hosted_partition *prev, *next; /* in shard_stored.changed; prev NULL: not in it */
+    struct hosted_partition *prev_aside, *next_aside; /* in shard_stored.asides, likewise */
 };
 
 struct shard_stored {
@@ -31,10 +32,14 @@ struct shard_stored {
     struct hosted_partition *changed;
     uint64_t reports; /* sent so far */
     usec_t report_at;
+    struct hosted_partition *asides; /* that this shard leads, and that may have to drop letters */
+    usec_t shed_at;
 };
 
 /* After each publish and pump, and when the partition is closed. */
 void stored_count(struct hosted_partition *h);
+/* Lets the asides drop letters wherever these would make publishers wait. Call it before the pumps. */
+void stored_shed(struct shard *s);
 /* Sends a report if one is due. True: another turn is needed for the rest. */
 bool stored_turn(struct shard *s);
 void stored_free(struct shard_stored *all);

@@ -6,6 +6,7 @@
 #include "base/expression.h"
 #include "client/json/declared.h"
 #include "client/json/vhost.h"
+#include "model/aside.h"
 
 /* ---- what was asked for ---- */
 
@@ -154,6 +155,8 @@ static json_t *absent_mailboxes(mr_client *client, struct document *d, json_t *f
     for (size_t i = 0; live && i < live->count; i++)
         json_object_del(absent, live->mailboxes[i]->name);
     json_object_foreach(absent, name, value) {
+        if (document_flag(d, value, "aside", false)) /* it needs no room beside its mailbox */
+            continue;
         snprintf(prefix, sizeof prefix, "%.*s", (int)route_prefix_size(name), name);
         if (!json_object_get(by_host, prefix))
             json_object_set_new(by_host, prefix, json_array());

@@ -77,7 +77,7 @@ static bool is_unnamed(const struct setting *row, const struct redeclaration *r)
     bool is_argument = r->asked->values.limit_ready && row->update;
     if (request_names(r->asked, row) || is_argument)
         return false;
-    if (!(declaration_named(r->existing) & setting_bit(row)))
+    if (SETTING_IS(row, aside) || !(declaration_named(r->existing) & setting_bit(row)))
         return true;
     return !setting_is_text(row) && setting_get(&r->existing->own, row->place) == row->initial;
 }

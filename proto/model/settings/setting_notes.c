@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "model/aside.h"
 #include "model/policies.h"
 #include "model/settings/dead_letter_causes.h"
 #include "model/settings/setting_words.h"
@@ -71,7 +72,8 @@ static struct note note_of(const struct setting *row, const struct mailbox_setti
                        "expired messages do not become dead letters; add expired to dead-letter-on",
                        row->update | FIELDS_ROUTE);
     case SETTINGS_MAX_DELIVERIES:
-        return note_if(!dead_letters_wanted(s), "then dropped: there is no dead-letter target", 0);
+        return note_if(!dead_letters_wanted(s) && !aside_is_wanted(s),
+                       "then dropped: there is no dead-letter target", 0);
     case SETTINGS_DEAD_LETTER_ON:
         return note_if(!dead_letters_wanted(s), "no effect without a dead-letter target", row->update);
     case SETTINGS_DEAD_LETTER_KEY:

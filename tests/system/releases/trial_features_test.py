@@ -71,6 +71,7 @@ USER_LIMIT = 'user show @', r'\b4711\b'
 HAS_POLICY = 'policy list', '"@"'
 IS_LONGER = 'mailbox show @', r'"retain_bytes": ?4711\b'
 IS_ASIDE = 'mailbox peek @.aside', 'first'
+HAS_ASIDE_FLAG = 'mailbox show @', '"aside": ?true'
 IS_BY_LOAD = 'mailbox show @', '"dispatch": ?"least-loaded"'
 MAILBOX = ('mailbox create @',)
 HOST = ('vhost create @',)
@@ -190,6 +191,8 @@ FEATURES = {
     'transient-cli': Row(cli('exchange create @ --type direct --transient'), HAS_EXCHANGE),
     'aside-cli': Row(cli('mailbox set-aside @ --offset 0'), IS_ASIDE, MESSAGE),
     'aside-http': Row(http('POST', '/api/v1/mailboxes/@/set-aside', place='0-0-0'), IS_ASIDE, MESSAGE),
+    'kept.aside': Row(apply(mailboxes=[{'name': '@', 'aside': True}]), HAS_ASIDE_FLAG, level=LEVEL),
+    'restored.aside': Row(restore('mailbox create restored', 'mailbox create @'), HAS_ASIDE_FLAG, level=LEVEL),
 }
 
 

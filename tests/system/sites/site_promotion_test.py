@@ -31,6 +31,18 @@ class Promotion(harness.Case):
         self.assertNotEqual(result.returncode, 0, result.stdout)
         self.assertIn(text, result.stderr)
 
+    def test_an_aside_is_copied_to_the_standby(self):
+        sites = self.enterContext(two_sites.Sites())
+        sites.cli('mailbox create jobs')
+        sites.cli('publish jobs first second')
+        sites.cli('consume jobs --count 1 --exec', 'exit 65', check=False)
+        harness.until(lambda: sites.cli('mailbox peek jobs.aside').stdout, 'the letter')
+        await_safe_point(sites.west)
+        sites.east.kill()
+        promote(sites.west)
+        sites.west.cli('consume jobs --count 1 --exec', 'exit 65', check=False)
+        self.assertEqual(bodies(sites.west, 'jobs.aside', 2), ['first', 'second'])
+
     def test_restarted_standby_is_promoted_and_the_old_site_returns(self):
         sites = self.enterContext(two_sites.Sites(3, 3))
         east, west = sites.east, sites.west

@@ -1,0 +1,55 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "mailbox/aside.h"
+
+#include "base/level.h"
+#include "base/minmax.h"
+#include "mailbox/dispatcher.h"
+#include "testing/mutation.h"
+
+enum { SHED_RUNS_MAX = 8192 };
+
+/* A leader that has just started may know the level only from its log. */
+static bool keeps_letters(const struct dispatcher *d) {
+    return MAX(d->mailbox->usable_level, d->ledger->level) >= GATE_SAFE_DEFAULTS;
+}
+
+enum aside_use aside_of(const struct dispatcher *d) {
+    if (!keeps_letters(d) || MUTATED(failed_jobs_dropped))
+        return ASIDE_NONE;
+    return aside_use(d->mailbox->options.name, &d->latest_settings);
+}
+
+enum err aside_refusal(const struct dispatcher *d) {
+    if (d->latest_settings.aside && d->lifetime.ended)
+        return ERR_NOT_FOUND;
+    bool stores = d->queues_count || settings_retain(&d->latest_settings);
+    return stores || !keeps_letters(d) || MUTATED(letters_to_nobody) ? ERR_OK : ERR_NO_ROUTE;
+}
+
+bool aside_holds_letters(const struct dispatcher *d) {
+    bool has_letters = d->ledger->messages || d->proposed_messages;
+    return d->latest_settings.aside && has_letters && !MUTATED(aside_ends_with_letters);
+}
+
+static void shed_queue(struct queue *q, uint64_t letters) {
+    const uint64_t ready = UINT64_MAX << MESSAGE_STATES | 1 << MESSAGE_READY | 1 << MESSAGE_BLOCKED;
+    const struct range *found;
+    uint64_t at = 0;
+    for (size_t runs = 0; letters && runs < SHED_RUNS_MAX; runs++) {
+        found = ranges_find_any(&q->messages, at, ready);
+        if (!found)
+            return;
+        struct range r = *found;
+        at = r.end = MIN(r.end, r.first + letters);
+        letters -= r.end - r.first;
+        messages_drop(q, &r, DEAD_LETTER_OVERFLOW);
+        q->dispatcher->work = true;
+    }
+}
+
+void mailbox_shed(struct mailbox *m, uint64_t letters, usec_t now, struct mailbox_effects *fx) {
+    struct dispatcher *d = dispatcher_at(m, now, fx);
+    for (size_t i = 0; d && i < d->queues_count; i++)
+        if (!d->queues[i]->counts[MESSAGE_DROPPING])
+            shed_queue(d->queues[i], letters);
+}
