@@ -133,21 +133,17 @@ bool checker_receipted_all_delivered(struct sim *s, char *reason, size_t size) {
     return true;
 }
 
-/* Every dead letter that its mailbox counted is stored in each target, once. */
+/* Every dead letter that its mailbox counted is stored in each target or in the aside, once. */
 void checker_dead_letters(struct sim *s) {
     uint64_t dead = 0, stored = 0;
     struct subscription_stats t;
-    if (!s->clients->has_dead_letter_box)
-        return;
     for (int i = 0; i < s->clients->boxes_count; i++) {
         struct box *b = &s->clients->boxes[i];
         for (uint32_t k = 0; k < b->settings.partitions; k++) {
             uint64_t partition = (uint64_t)b->first_partition + k;
             struct partition *p = checker_leading_copy(s, partition);
             for (size_t n = 0; mailbox_subscription_stats(p->mailbox, n, &t); n++)
-                dead += b->settings.dead_letter_exchange[0] ? ROUTED_TARGETS * t.dead
-                        : b->settings.dead_letter[0]        ? t.dead
-                                                            : 0;
+                dead += b->settings.dead_letter_exchange[0] ? ROUTED_TARGETS * t.dead : t.dead;
         }
     }
     for (uint64_t i = 0; i <= s->partitions_max; i++)

@@ -47,6 +47,16 @@ void session_close(struct session *c);  /* sends queued frames first */
 /* Breaks the connection. The gateway notices it only after this time; with USEC_NEVER, it is not told. */
 void session_break(struct session *c, usec_t notices);
 
+/* What an operator does with the aside of a mailbox (asides.c). */
+enum meddling {
+    MEDDLE_NOT,
+    MEDDLE_TAKEN, /* an ordinary mailbox has its name first */
+    MEDDLE_DEAF,  /* it has no subscription */
+    MEDDLE_SMALL, /* it is soon full */
+    MEDDLE_BRIEF, /* it expires soon */
+    MEDDLINGS
+};
+
 struct box {
     char name[SIM_NAME_BYTES];
     struct mailbox_settings settings;
@@ -72,6 +82,9 @@ struct box {
     usec_t delay_max;        /* of its delayed messages */
     bool is_plain;           /* it was created without settings (retries.h) */
     bool is_dead_letter_box; /* receives the dead letters of the others */
+    enum meddling meddling;
+    unsigned aside_updates;   /* that were requested */
+    uint64_t aside_partition; /* 0: no aside was seen */
 };
 
 enum batch_state { BATCH_UNSENT, BATCH_SENT };

@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "asides.h"
 #include "base/check.h"
 #include "check.h"
 #include "clients.h"
@@ -126,7 +127,8 @@ static void reconcile(struct sim *s, struct process *p, int index) {
     }
     if (found)
         b->settings = found->settings;
-    if (b->wanted && !found)
+    bool may_create = asides_reconcile(s, p, b);
+    if (b->wanted && !found && may_create)
         request_mailbox(p, b, COMMAND_MAILBOX_CREATE);
     else if (!b->wanted && found)
         request_mailbox(p, b, COMMAND_MAILBOX_DELETE);

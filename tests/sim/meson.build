@@ -5,7 +5,7 @@ sim_sources = files(
   'faults.c', 'clocks.c', 'jobs.c', 'check_jobs.c', 'check_merged.c', 'owner.c', 'unbound.c', 'late.c', 'stops.c', 'tenants.c', 'partial.c', 'lasting.c', 'sick.c', 'catch_up.c', 'set_back.c', 'fanouts.c', 'members.c', 'scripts.c', 'swarm.c', 'branches.c', 'kept.c', 'losses.c', 'memory.c', 'power.c', 'records.c', 'releases.c', 'large.c',
   'readers.c', 'check_readers.c', 'retries.c', 'retry_state.c', 'orphans.c', 'space.c', 'copies.c', 'check_copies.c', 'returns.c',
   'damage.c', 'spots.c', 'feeding.c', 'inventory.c', 'remains.c', 'aftermath.c', 'recovery.c', 'crashes.c', 'detours.c', 'moves.c', 'addresses.c', 'names.c', 'twins.c',
-  'ambush.c', 'splits.c', 'truth.c', 'beliefs.c', 'beliefs_controller.c', 'beliefs_copies.c', 'beliefs_partitions.c',
+  'ambush.c', 'asides.c', 'splits.c', 'truth.c', 'beliefs.c', 'beliefs_controller.c', 'beliefs_copies.c', 'beliefs_partitions.c',
   'sites.c', 'sites_check.c', 'sites_clients.c', 'sites_copies.c', 'sites_damage.c', 'sites_failures.c', 'sites_operator.c', 'sites_promotion.c')
 sim = executable('sim', sim_sources,
   include_directories: root,

@@ -17,7 +17,7 @@ enum { MERGED_STARTS_OF_10000 = 5000 };                 /* of the starts while a
 /* With generators of their own, so that other seeds do not change. */
 bool sim_has_readers(const struct sim *s) {
     struct rng dice = {~s->seed * SIM_READERS};
-    bool is_large = s->partitions_max > SIM_PARTITIONS_MAX + SIM_TENANT_PARTITIONS;
+    bool is_large = s->partitions_max > SIM_IDS_MAX;
     return (s->sites || s->swarm.theme <= THEME_big) && !is_large && sim_chance(&dice, SEEDS_OF_10000);
 }
 

@@ -224,7 +224,7 @@ void sim_run(uint64_t seed, bool trace, struct sim_result *out) {
     moves_draw(s);
     releases_draw(s);
     sim_crashes_draw(s);
-    world_make(s, s->nodes_count, s->shards_per_node, SIM_PARTITIONS_MAX + SIM_TENANT_PARTITIONS);
+    world_make(s, s->nodes_count, s->shards_per_node, SIM_IDS_MAX);
     sim_add_nodes(s);
     releases_start(s);
     branches_make(s);

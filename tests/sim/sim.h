@@ -33,6 +33,8 @@ enum {
     SIM_MAILBOXES_MAX = 8,
     SIM_PARTITIONS_MAX = 32, /* used by clients, in all mailboxes together; their ids start at 1 */
     SIM_TENANT_PARTITIONS = 8, /* further ids, for tenants.c */
+    SIM_ASIDE_PARTITIONS = 3 * SIM_MAILBOXES_MAX, /* and for asides */
+    SIM_IDS_MAX = SIM_PARTITIONS_MAX + SIM_TENANT_PARTITIONS + SIM_ASIDE_PARTITIONS,
     SIM_SUBSCRIPTIONS_MAX = 3,
     SIM_PUBLISHERS_MAX = 8,
     SIM_CONSUMERS_MAX = 24,

@@ -1,0 +1,139 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * The invariant `kept`: a failed job is not deleted, and goes to no mailbox but a target or the aside. Nobody
+ * consumes from the asides. For some mailboxes, an operator meddles with the aside until the faults end.
+ */
+#include "asides.h"
+
+#include <string.h>
+
+#include "base/level.h"
+#include "check.h"
+#include "mailbox/ledger.h"
+#include "model/aside.h"
+#include "proto/batch_body.h"
+#include "shard/process.h"
+
+enum {
+    SMALL_LETTERS = 2,
+    BRIEF_US = 300000,
+    TURN_ENTRIES_MAX = 4 /* that follow a new level, although their leader has decided them before */
+};
+
+static bool is_ordinary_seed(const struct sim *s) {
+    return s->swarm.theme <= THEME_big && s->swarm.theme != THEME_sites;
+}
+
+bool asides_take_rejects(const struct sim *s, const struct box *b) {
+    return is_ordinary_seed(s) && aside_is_wanted(&b->settings) && !b->is_dead_letter_box;
+}
+
+void asides_draw_box(struct sim *s, struct box *b) {
+    struct rng dice = {(s->seed * SIM_MAILBOXES_MAX + (uint64_t)(b - s->clients->boxes)) ^ UINT64_C(0xa51de)};
+    if (!aside_is_wanted(&b->settings) || dead_letters_wanted(&b->settings))
+        return;
+    /* A letter that a limit removes from its source while it is being sent is not counted as dead. */
+    s->clients->dead_letters_lost |= !b->only_attempts_drop;
+    if (!asides_take_rejects(s, b) || !sim_chance(&dice, 4000))
+        return;
+    b->meddling = (enum meddling)(1 + rng_below(&dice, MEDDLINGS - 1));
+}
+
+/* ---- the operator ---- */
+
+static void create(struct process *p, const char *name, bool no_default) {
+    struct command c = {.type = COMMAND_MAILBOX_CREATE};
+    name_copy(c.mailbox_create.name, name);
+    settings_default(&c.mailbox_create.settings);
+    c.mailbox_create.settings.no_default = no_default;
+    controller_request(p, &c);
+}
+
+static void update(struct process *p, const struct metadata_mailbox *aside, enum meddling meddling) {
+    struct command c = {.type = COMMAND_MAILBOX_UPDATE};
+    name_copy(c.mailbox_update.name, aside->name);
+    settings_default(&c.mailbox_update.settings);
+    c.mailbox_update.settings.max_messages = SMALL_LETTERS;
+    c.mailbox_update.settings.expires = BRIEF_US;
+    c.mailbox_update.fields = meddling == MEDDLE_SMALL ? SETTINGS_MAX_MESSAGES : SETTINGS_EXPIRES;
+    controller_request(p, &c);
+}
+
+/* Ends whatever makes letters wait. */
+static void clear_way(struct process *p, const struct metadata_mailbox *found) {
+    struct command c = {.type = COMMAND_MAILBOX_END, .lifetime.mailbox = found->id};
+    if (found->settings.aside && found->subscriptions_count)
+        return;
+    if (found->settings.aside) {
+        c = (struct command){.type = COMMAND_SUBSCRIPTION_CREATE};
+        name_copy(c.subscription.mailbox, found->name);
+        name_copy(c.subscription.name, "default");
+    }
+    controller_request(p, &c);
+}
+
+bool asides_reconcile(struct sim *s, struct process *p, struct box *b) {
+    const struct metadata *m = controller_metadata(p);
+    char name[NAME_BYTES_MAX + 1];
+    aside_name(b->name, name);
+    const struct metadata_mailbox *found = metadata_mailbox_named(m, name);
+    bool holds_letters = b->aside_partition && !power_may_lose(s, b->aside_partition) &&
+                         check_log(s, b->aside_partition)->dead_messages &&
+                         !check_log(s, b->aside_partition)->recovered;
+    if (holds_letters && !metadata_partition(m, b->aside_partition))
+        sim_violation(s, "kept", "%s has ended with its letters", name);
+    if (found && found->settings.aside)
+        b->aside_partition = found->partitions[0];
+    if (found && s->faults_over)
+        clear_way(p, found);
+    if (s->faults_over)
+        return true;
+    if (b->meddling == MEDDLE_TAKEN && !found && !b->times_created) {
+        create(p, name, false);
+        return false;
+    }
+    if (b->meddling == MEDDLE_DEAF && !found && b->first_partition)
+        create(p, name, true);
+    bool updates = b->meddling == MEDDLE_SMALL || b->meddling == MEDDLE_BRIEF;
+    if (updates && found && b->aside_updates++ < 2)
+        update(p, found, b->meddling);
+    return true;
+}
+
+/* ---- the check ---- */
+
+static void check_letters(struct sim *s, const struct partition *at, const struct entry *e) {
+    const struct ledger *l = ledger_of(at);
+    const char *name = shard_find(&sim_running()->shard->shard, at->id)->name;
+    char source[ROUTE_NAME_BYTES];
+    struct batch_header h;
+    batch_read_header(body_head(e->body), &h);
+    if (!(h.flags & BATCH_FLAG_DEAD_LETTER) || !aside_source(name, source))
+        return;
+    sim_count(s, RARE_letters_aside);
+    if (!l->settings.aside)
+        sim_violation(s, "kept", "%s is no aside, but gets letters", name);
+    if (!l->subscriptions_count)
+        sim_violation(s, "kept", "%s gets letters that no subscription keeps", name);
+}
+
+/* Letters that have expired or overflowed may be dropped on their way, in the same kind of entry. */
+static void check_settled(struct sim *s, const struct partition *at, const struct entry *e) {
+    const struct ledger *l = ledger_of(at);
+    if (!aside_is_wanted(&l->settings) || l->settings.dead_letter_on)
+        return;
+    for (struct entry_ranges r = entry_ranges(e); entry_ranges_next(&r);)
+        if (r.range.kind == SETTLED_DROPPED)
+            sim_violation(s, "kept", "p%d deletes the failed job at offset %llu", (int)at->id,
+                          (unsigned long long)r.range.first);
+}
+
+void asides_check_entry(struct sim *s, const struct partition *at, const struct entry *e) {
+    struct log *log = check_log(s, at->id);
+    if (e->type == ENTRY_LEVEL && s->swarm.older_level)
+        log->keeps_from = e->index + TURN_ENTRIES_MAX + 1;
+    if (e->type == ENTRY_BATCH)
+        check_letters(s, at, e);
+    if (e->type == ENTRY_SETTLE && ledger_of(at)->level >= GATE_SAFE_DEFAULTS && e->index >= log->keeps_from)
+        check_settled(s, at, e);
+}
