@@ -87,10 +87,10 @@ class Rights(harness.Case):
                     raise Denied if error.condition == 'amqp:unauthorized-access' else error
 
         def publish(connection):
-            refusal = connection.create_sender(PATH).send(Message('x'), error_states=[]).remote.condition
-            if refusal:
-                self.assertEqual(refusal.name, 'amqp:unauthorized-access')
-                raise Denied
+            with self.assertRaises(LinkDetached) as refusal:
+                connection.create_sender(PATH)
+            if refusal.exception.condition != 'amqp:not-found':  # the answer to those who may publish
+                raise refusal.exception
 
         self.check(attempt, consume=lambda c: c.create_receiver(PATH), publish=publish,
                    read_stream=lambda c: c.create_receiver('/queues/audit'))
