@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* The findings of mr_mailbox_explain() about the aside (model/aside.h) of a mailbox. */
+#include "base/level.h"
 #include "base/minmax.h"
 #include "base/now.h"
 #include "base/units.h"
@@ -52,13 +53,22 @@ static void explain_letters(struct explain *x, const mr_mailbox_info *aside) {
         &(struct sum){.name = "", .partitions = (uint32_t)x->mailbox->partitions_count});
 }
 
+/* A refusal would be an event. The rights of a mailbox cover its aside's name only if it can have one by
+ * itself. */
+static bool may_look_for_aside(const struct explain *x, const struct mailbox_settings *s) {
+    const Mr__Response *shown = info_response(x->mailbox);
+    if (shown->cluster_level < GATE_SAFE_DEFAULTS || s->aside_taken)
+        return false;
+    return aside_is_wanted(s) || !shown->mailbox_show->no_observe;
+}
+
 void explain_aside(struct explain *x) {
     const struct mailbox_settings s = internal_in_force(x->mailbox->declared);
     const mr_mailbox_info *aside = NULL;
     char name[NAME_BYTES_MAX + 1];
     if (s.aside)
         explain_letters(x, x->mailbox);
-    else if (!s.aside_taken && aside_name(x->mailbox->name, name))
+    else if (may_look_for_aside(x, &s) && aside_name(x->mailbox->name, name))
         mr_mailbox_show(x->client, name, LOOKUP_MS, &aside, NULL);
     if (aside)
         explain_letters(x, aside);

@@ -12,7 +12,7 @@ ASIDE = 'mailroom_mailbox_aside_messages'
 
 
 class Shown(harness.Case):
-    shared = dict(count=1)
+    shared = dict(count=1, tls=True)
 
     def findings(self, mailbox):
         return {f['code']: f"{f['text']}. {f['advice']}" for f in self.cluster.json('explain', mailbox)['findings']}
@@ -61,6 +61,14 @@ class Shown(harness.Case):
         self.do('mailbox update @.aside --ttl 50s')
         until(lambda: 'aside' not in self.findings(self.name), 'silence')
         self.assertEqual(self.counts(f'{self.name}.aside')['ready'], 1)
+
+    def test_explain_asks_for_no_aside_that_its_user_may_not_see(self):
+        self.do('mailbox create @', 'mailbox create @.stream --stream')
+        user = self.cluster.user('worker', f'--consume {self.name} --consume {self.name}.stream')
+        self.do('explain @', 'explain @.stream', user=user)
+        self.reject_one(self.name)
+        until(lambda: 'holds 1 message' in self.do('explain @', user=user).stdout, 'the finding')
+        self.assertNotIn("user 'worker' may not", self.cluster['n1'].log())
 
     def test_a_name_is_too_long_for_an_aside(self):
         name = 123 * 'x'
