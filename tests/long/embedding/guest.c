@@ -93,10 +93,6 @@ static mr_consumer *consumer(mr_client *c, const char *mailbox) {
     return k;
 }
 
-static bool trouble_is(mr_client *c, const char *text) {
-    return mr_client_wait(c, 0, &error) == MR_ETIMEOUT && strstr(error.text, text);
-}
-
 /* A client that cannot dial before names_unknown is cleared. */
 static mr_client *client_held(const char *credentials) {
     char server[64];
@@ -138,8 +134,6 @@ static void credentials_absent(void) {
     mr_client *c = client_held("absent.credentials");
     REQUIRE(rename("absent.credentials", "away") == 0, "%s", strerror(errno));
     names_unknown = false;
-    UNTIL(trouble_is(c, "No such file"));
-    REQUIRE(rename("away", "absent.credentials") == 0, "%s", strerror(errno));
     OK(mr_client_wait(c, PATIENCE_MS, &error));
 }
 

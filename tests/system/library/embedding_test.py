@@ -17,7 +17,7 @@ class Host(harness.Case):
         harness.run([PROGRAMS / program, argument], env=self.cluster.environment(), cwd=self.cluster.folder,
                     timeout=600)
 
-    def test_it_dials_again_after_the_credentials_were_absent(self):
+    def test_it_dials_while_the_credentials_are_absent(self):
         shutil.copy(self.cluster.admin.credentials, self.cluster.folder / 'absent.credentials')
         self.passes('guest', 'credentials_absent')
 

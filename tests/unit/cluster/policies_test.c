@@ -249,6 +249,7 @@ STORY(policies, an_update_between_two_policies_keeps_the_history, story_new(3, 1
         policy_define(&change.policy.item, POLICY_TO_STREAMS, arguments_in(&keys));
         run(s, change);
     }
+    stream.ack_timeout = QUEUE_ACK_TIMEOUT_US; /* as in force, because the control does not see this update */
     struct command update = {
         .type = COMMAND_MAILBOX_UPDATE,
         .mailbox_update = {.name = "log", .fields = SETTINGS_ACK_TIMEOUT, .settings = stream}};
