@@ -146,9 +146,13 @@ static bool closes_cycle(const struct hop *hop) {
     return false;
 }
 
+static bool stores_nothing(const struct forecast_mailbox *box) {
+    return !box->subscriptions && !settings_retain(&box->settings);
+}
+
 /* A dead letter waits in its source while the target is missing, or refuses it. */
 static bool makes_letters_wait(const struct forecast_mailbox *target) {
-    if (!target)
+    if (!target || stores_nothing(target))
         return true;
     const struct mailbox_settings *s = &target->settings;
     return settings_hold_none(s) && settings_refuse_when_full(s) && !settings_forward_refused(s);
@@ -156,15 +160,18 @@ static bool makes_letters_wait(const struct forecast_mailbox *target) {
 
 static void arrive(struct walk *w, struct hop hop);
 
-/* is_one_of_several: the default exchange skips a missing queue if another one stores the letter. */
+/* If another target stores the letter, one without a subscription is skipped. So is a missing queue of the
+ * default exchange. */
 static void send_letter(struct walk *w, struct hop letter, const char *address, bool is_one_of_several) {
     struct forecast_mailbox *target = w->options->find(w->options->ctx, address);
+    const char *exchange = letter.previous->arrival.mailbox->settings.dead_letter_exchange;
+    bool may_be_skipped = target ? stores_nothing(target) : route_is_default(exchange);
     letter.arrival.mailbox = target;
     if (closes_cycle(&letter))
         note_loss(w, letter.previous, FORECAST_CYCLE);
     else if (target && target->is_hidden)
         note_doubt(w, &letter, FORECAST_HIDDEN);
-    else if (!target && is_one_of_several)
+    else if (may_be_skipped && is_one_of_several)
         note_doubt(w, letter.previous, FORECAST_BY_TIMING);
     else if (makes_letters_wait(target))
         note_kept(w, &letter);
@@ -219,8 +226,7 @@ static void die(struct walk *w, const struct hop *hop) {
         letter.is_certain = false;
     }
     for (size_t i = 0; i < targets.count; i++)
-        send_letter(w, letter, targets.items[i].mailbox,
-                    targets.count > 1 && route_is_default(s->dead_letter_exchange));
+        send_letter(w, letter, targets.items[i].mailbox, targets.count > 1);
     routes_free(&targets);
 }
 

@@ -414,7 +414,7 @@ static bool count_line(void *check, const struct record *line) {
 static const char *end_text(enum forecast_cause cause) {
     switch (cause) {
     case FORECAST_NO_SUBSCRIPTION:
-        return "their dead letters would find no subscription in";
+        return "they would find no subscription in";
     case FORECAST_NO_TARGET:
         return "they would die without a dead letter in";
     case FORECAST_NO_ROUTE:

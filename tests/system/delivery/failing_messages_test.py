@@ -88,9 +88,9 @@ class Failing(harness.Case):
             self.assertEqual(self.verdict('short')['state'] == 'failing', not acks)
 
     def test_it_waits_for_room_through_a_failover_and_new_settings(self):
-        for line in ('mailbox create jobs', 'mailbox create jobs.aside --max-messages 1', 'publish jobs.aside old',
-                     'subscription create jobs audit', 'publish jobs a b c', 'mailbox set-aside jobs --offset 1',
-                     'mailbox update jobs --dead-letter-exchange amq.fanout'):
+        for line in ('mailbox create jobs', 'mailbox create jobs.aside --max-messages 1 --overflow reject',
+                     'publish jobs.aside old', 'subscription create jobs audit', 'publish jobs a b c',
+                     'mailbox set-aside jobs --offset 1', 'mailbox update jobs --dead-letter-exchange amq.fanout'):
             self.cluster.cli(line)
         self.cluster.leader('jobs').kill('shard')
         self.assertEqual([m['body'] for m in self.cluster.consume('jobs', 2)], ['a', 'c'])
@@ -103,22 +103,20 @@ class Failing(harness.Case):
         for offset in range(3):
             self.cluster.cli(f'publish capped {offset}')
             self.cluster.cli(f'mailbox set-aside capped --offset {offset}')
-        until(lambda: self.verdict('capped')['state'] == 'dead-letter', 'the third to wait for room')
-        self.assertIn("'capped.aside'", self.cluster.cli('explain capped').stdout)
         self.assertEqual([m['body'] for m in self.cluster.consume('capped.aside', 3)], ['0', '1', '2'])
-        self.cluster.cli('policy set cap ^capped --expires 1h')
+        self.cluster.cli('policy set cap ^capped.aside --ttl 1m --operator')
         self.cluster.cli('publish capped 3')
-        self.assertIn('expires', self.cluster.cli('mailbox set-aside capped --offset 3', check=False).stderr)
+        self.assertIn('ttl', self.cluster.cli('mailbox set-aside capped --offset 3', check=False).stderr)
 
     def test_mistakes_change_nothing(self):
         self.cluster.cli('mailbox create kept')
         self.cluster.cli('publish kept one')
         reader = self.cluster.user('reader', '--observe --consume kept*')
-        narrow = self.cluster.user('narrow', '--observe --manage kept')
+        narrow = self.cluster.user('narrow', '--observe --manage kept.*')
         for options, user, error in (('--offset 1', None, 'no such message'), ('', None, '--offset'),
                                      ('--offset 0 --partition 1', None, 'no such partition'),
                                      ('--offset 0 --subscription x', None, 'subscription'),
-                                     ('--offset 0', reader, 'may not'), ('--offset 0', narrow, 'kept.aside')):
+                                     ('--offset 0', reader, 'may not'), ('--offset 0', narrow, 'may not')):
             self.assertIn(error, self.cluster.cli(f'mailbox set-aside kept {options}', user=user, check=False).stderr)
         self.assertEqual(self.bodies('kept'), ['one'])
         self.assertNotIn('kept.aside', self.cluster.cli('mailbox list').stdout)

@@ -486,6 +486,7 @@ void wiring_open(const struct pool *pool, unsigned dispatch, void (*deliver)(con
         o.settings.dispatch = dispatch;
         o.settings.ack_timeout = pool->ack_timeout;
         o.settings.max_deliveries = pool->max_deliveries;
+        o.settings.aside = true; /* so that a failed job is dropped, and needs no further mailbox */
         net->leaders[i].box = mailbox_new(&o);
         net->leaders[i].turn_at = USEC_NEVER;
         mailbox_use_level(net->leaders[i].box, RELEASE_LEVEL);

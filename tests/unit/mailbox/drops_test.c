@@ -48,7 +48,7 @@ STORY(drops, acks_returns_and_dead_letters_are_none, DROPS(.settings = {.dead_le
     REPORTED("");
 }
 
-STORY(drops, a_reject_is_reported_at_its_commit, DROPS(.settings = {0})) {
+STORY(drops, a_reject_is_reported_at_its_commit, DROPS(.settings = {.aside = true})) {
     deliver(w, 4);
     w->manual_commit = true;
     world_ack(w, 'A', 0, 1);
@@ -59,7 +59,7 @@ STORY(drops, a_reject_is_reported_at_its_commit, DROPS(.settings = {0})) {
     REPORTED("rejected 3 (0 exhausted), offset 1 of client\n");
 }
 
-STORY(drops, a_drop_that_is_never_committed_is_none, DROPS(.settings = {0})) {
+STORY(drops, a_drop_that_is_never_committed_is_none, DROPS(.settings = {.aside = true})) {
     deliver(w, 1);
     w->manual_commit = true;
     world_settle(w, 'A', SETTLE_REJECT, 0, 1, 0);
@@ -68,7 +68,7 @@ STORY(drops, a_drop_that_is_never_committed_is_none, DROPS(.settings = {0})) {
 }
 
 STORY(drops, only_the_loss_of_a_consumer_is_marked,
-      DROPS(.settings = {.max_deliveries = 1, .ack_timeout = 10 * USEC_S})) {
+      DROPS(.settings = {.max_deliveries = 1, .ack_timeout = 10 * USEC_S, .aside = true})) {
     deliver(w, 3);
     world_settle(w, 'A', SETTLE_NACK, 0, 1, 0);
     REPORTED("exhausted 1 (1 exhausted), offset 0 of client\n");
@@ -114,7 +114,7 @@ STORY(drops, a_purge_counts_scheduled_messages, DROPS(.settings = {0})) {
 }
 
 STORY(drops, a_dead_letter_without_a_route,
-      DROPS(.settings = {.dead_letter_exchange = "amq.fanout", .max_deliveries = 1})) {
+      DROPS(.settings = {.dead_letter_exchange = "amq.fanout", .max_deliveries = 1, .aside = true})) {
     static struct exchanges none;
     w->exchanges = &none;
     deliver(w, 2);

@@ -70,7 +70,7 @@ static void set_window(struct world *w, usec_t window) {
 
 Test(isolation, only_the_bad_jobs_die) {
     for (size_t i = 0; i < sizeof modes / sizeof *modes; i++) {
-        struct world *w = WITH(3, WINDOW, .dispatch = modes[i]);
+        struct world *w = WITH(3, WINDOW, .dispatch = modes[i], .aside = true); /* which drops what dies */
         endanger(w);
         start(w, 'A');
         for (uint64_t offset = 0; offset < JOBS_HELD; offset++) {

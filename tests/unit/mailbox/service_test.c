@@ -127,7 +127,7 @@ STORY(service, a_sent_job_fails_with_its_consumer, LEASED(ONE_TRY)) {
     mailbox_delivery_sent(w->leader, &e, w->now);
     world_detach(w, 'A', 0);
     run_host(w, 2 * USEC_S, false);
-    cr_expect(eq(u64, world_stats(w).dropped, 1));
+    cr_expect(eq(u64, world_stats(w).dying, 1));
     world_clear_trace(w);
 }
 
