@@ -9,21 +9,10 @@
 enum { SHED_RUNS_MAX = 8192 };
 
 /* A leader that has just started may know the level only from its log. */
-static bool keeps_letters(const struct dispatcher *d) {
-    return MAX(d->mailbox->usable_level, d->ledger->level) >= GATE_SAFE_DEFAULTS;
-}
-
 enum aside_use aside_of(const struct dispatcher *d) {
-    if (!keeps_letters(d) || MUTATED(failed_jobs_dropped))
+    if (MAX(d->mailbox->usable_level, d->ledger->level) < GATE_SAFE_DEFAULTS || MUTATED(failed_jobs_dropped))
         return ASIDE_NONE;
     return aside_use(d->mailbox->options.name, &d->latest_settings);
-}
-
-enum err aside_refusal(const struct dispatcher *d) {
-    if (d->latest_settings.aside && d->lifetime.ended)
-        return ERR_NOT_FOUND;
-    bool stores = d->queues_count || settings_retain(&d->latest_settings);
-    return stores || !keeps_letters(d) || MUTATED(letters_to_nobody) ? ERR_OK : ERR_NO_ROUTE;
 }
 
 bool aside_holds_letters(const struct dispatcher *d) {

@@ -10,8 +10,6 @@ struct dispatcher;
 
 /* Returns where this mailbox's failed messages go if no target takes them. */
 enum aside_use aside_of(const struct dispatcher *d);
-/* Returns why the mailbox takes no dead letters now, or ERR_OK. They then wait in their source. */
-enum err aside_refusal(const struct dispatcher *d);
 /* Whether the mailbox is an aside whose letters keep the mailbox from expiring. */
 bool aside_holds_letters(const struct dispatcher *d);
 /* Drops so many of the oldest ready letters, unless an earlier drop is still in flight. */

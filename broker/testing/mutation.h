@@ -132,7 +132,6 @@
     X(any_mailbox_is_aside, "an ordinary mailbox with the name of an aside gets no letters: its users read failed jobs") \
     X(full_aside_refuses, "a full aside drops its oldest letters: failed jobs stop their mailbox") \
     X(aside_ends_with_letters, "an aside expires only when it is empty: its letters are deleted") \
-    X(letters_to_nobody, "a target without a subscription refuses dead letters: they are deleted") \
     X(done_after_one_target, "a dead letter ends when all its targets have stored it: the others never get it") \
     X(log_time_from_wall, "a new leader continues the log time: after a step of a clock, messages expire early") \
     X(owner_ignored, "a temporary mailbox stays while its owner is attached: it is deleted while in use") \

@@ -26,6 +26,12 @@ def findings(cluster, mailbox, **options):
     return {f['code']: f['text'] for f in cluster.json('explain', mailbox, **options)['findings']}
 
 
+def create_dropping(cluster, mailbox, **settings):
+    """Creates a mailbox that has no aside, as one that a program has declared over AMQP."""
+    entry = {key.replace('_', '-'): value for key, value in dict(settings, limit_ready=True).items()}
+    cluster.cli('definitions apply -', input=json.dumps({'mailboxes': {mailbox: entry}}))
+
+
 def await_event(cluster, mailbox, reason):
     return until(lambda: [e for e in drops(cluster, '--mailbox', mailbox) if f'({reason})' in e['text']], reason)[0]
 
@@ -48,7 +54,8 @@ class Causes(harness.Case):
         return until(lambda: json.loads(self.cluster['n1'].http(path)[1])['mailboxes'], 'the list')[0]
 
     def test_attempts_are_used_up(self):
-        self.do('mailbox create @ --max-deliveries 2', 'publish @ done', 'consume @ --count 1')
+        create_dropping(self.cluster, self.name, max_deliveries=2)
+        self.do('publish @ done', 'consume @ --count 1')
         self.do('publish @ x --id order-17')
         before = self.cluster.json('explain', self.name)
         self.do('consume @ --count 2 --exec "exit 1"', check=False)
@@ -64,7 +71,8 @@ class Causes(harness.Case):
         until(lambda: self.cluster['n1'].metric(EXHAUSTED, mailbox=self.name) == 1, 'the metric')
 
     def test_rejected(self):
-        self.do('mailbox create @', 'publish @ x --id a')
+        create_dropping(self.cluster, self.name)
+        self.do('publish @ x --id a')
         self.do('consume @ --count 1 --exec "exit 65"', check=False)
         self.assert_routine('rejected', 'dropped 1 message .*offset 0 .*id "a", last consumer')
 
@@ -101,8 +109,8 @@ class Causes(harness.Case):
         self.assert_routine('deleted', 'dropped 1 message .*id "a"$')
 
     def test_no_route_for_a_dead_letter(self):
-        self.do('exchange create @ --type fanout', 'mailbox create @ --max-deliveries 1 --dead-letter-exchange @',
-                'publish @ x --id a')
+        self.do('exchange create @ --type fanout',
+                'mailbox create @ --max-deliveries 1 --dead-letter-exchange @ --durability none', 'publish @ x --id a')
         self.do('consume @ --count 1 --exec "exit 1"', check=False)
         event = self.event('no-route')
         self.assertEqual(event['kind'], 'dead-letter-dropped')
@@ -110,7 +118,7 @@ class Causes(harness.Case):
         self.assertIn('exhausted', findings(self.cluster, self.name))
 
     def test_text_stays_text(self):
-        self.do('mailbox create @ --max-deliveries 1')
+        create_dropping(self.cluster, self.name, max_deliveries=1)
         self.cluster.cli('publish', self.name, 'x', '--id', 'a"\n\x1b[2J%s')
         self.do('consume @ --count 1 --exec "exit 1"', check=False)
         self.event('max-deliveries')
@@ -131,7 +139,7 @@ class Floods(harness.Case):
             channel.basic_publish('amq.fanout', '', 'x')
         cluster.cli('mailbox create small --max-messages 10 --overflow drop-oldest')
         cluster.cli('publish small x --count 200010')
-        cluster.cli('mailbox create jobs --max-deliveries 1')
+        create_dropping(cluster, 'jobs', max_deliveries=1)
         cluster.cli('publish jobs x')
         cluster.cli('consume jobs --count 1 --exec "exit 1"', check=False)
         await_event(cluster, 'jobs', 'max-deliveries')
@@ -146,7 +154,7 @@ class Rights(harness.Case):
     def test_only_who_may_see_the_mailbox(self):
         cluster = self.start(tls=True)
         owner, other = cluster.user('owner', '--consume vh.shop.*'), cluster.user('other', '--consume vh.bar.*')
-        cluster.cli('--vhost shop mailbox create jobs --max-deliveries 1')
+        create_dropping(cluster, 'vh.shop.jobs', max_deliveries=1)
         cluster.cli('publish vh.shop.jobs x --id secret')
         cluster.cli('consume vh.shop.jobs --count 1 --exec "exit 1"', user=owner, check=False)
         self.assertEqual(await_event(cluster, 'vh.shop.jobs', 'max-deliveries')['vhost'], 'shop')
@@ -171,7 +179,7 @@ class Failovers(harness.Case):
         self.leader = self.cluster['n1']
         self.others = self.cluster.nodes[1:]
         self.full, self.empty, self.jobs = (self.led(name, options) for name, options in (
-            ('full', '--durability none'), ('empty', '--durability none'), ('jobs', '--max-deliveries 1')))
+            ('full', '--durability none'), ('empty', '--durability none'), ('jobs', None)))
         self.do(f'publish {self.jobs} x --id job-1', f'publish {self.empty} x', f'consume {self.empty} --count 1')
         self.do(f'consume {self.jobs} --count 1 --exec "exit 1"', check=False)
         self.cluster.cli(f'publish {self.full} --lines', input='a\nb\nc')
@@ -180,7 +188,10 @@ class Failovers(harness.Case):
 
     def led(self, prefix, options):
         for i in range(20):
-            self.do(f'mailbox create {prefix}{i} {options}')
+            if options:
+                self.do(f'mailbox create {prefix}{i} {options}')
+            else:
+                create_dropping(self.cluster, f'{prefix}{i}', max_deliveries=1)
             if self.cluster.leader(f'{prefix}{i}') is self.leader:
                 return f'{prefix}{i}'
         self.fail(f'{self.leader} got no mailbox')
@@ -238,7 +249,8 @@ class Ids(harness.Case):
         return json.loads(until(lambda: self.cluster.cli('mailbox peek --format json', target).stdout, 'the letter'))
 
     def chain(self):
-        self.do('mailbox create @.last', 'mailbox create @.dead --dead-letter @.last --dedup-window 1h',
+        create_dropping(self.cluster, self.name + '.last')
+        self.do('mailbox create @.dead --dead-letter @.last --dedup-window 1h',
                 'mailbox create @ --dead-letter @.dead --dedup-window 1h')
         return self.name, self.name + '.dead', self.name + '.last'
 

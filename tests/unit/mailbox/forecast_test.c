@@ -228,7 +228,9 @@ static void carry_letters(struct topology *t) {
     for (size_t i = 0; i < t->letters_count; i++) {
         const struct letter l = t->letters[i];
         enum err code = ERR_NOT_FOUND;
-        if (l.target)
+        if (l.target && !l.target->mailbox.subscriptions && !settings_retain(&l.target->mailbox.settings))
+            code = ERR_NO_ROUTE; /* as its shard would answer */
+        else if (l.target)
             code = store(l.target, l.body->data, l.body->size) ? ERR_OK : ERR_FULL;
         mailbox_dead_lettered(l.source->leader, l.intent, l.copy, code, l.source->now, &l.source->fx);
         world_turn(l.source);
