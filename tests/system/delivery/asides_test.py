@@ -170,6 +170,23 @@ class Hosts(Steps):
         self.assertEqual(self.bodies('vh.roomy.jobs.aside'), ['a', 'b'])
 
 
+class Memory(Steps):
+    def test_a_large_aside_makes_room_in_full_memory(self):
+        self.cluster = self.start(config={'limits': {'memory': '64MiB', 'message': '1MiB'}})
+        self.do('mailbox create large', 'mailbox create large.aside', 'mailbox create small',
+                'mailbox create live --durability none')
+        self.give_up('small', 'kept')
+        with self.cluster['n1'].pika() as connection:
+            channel = connection.channel()
+            channel.confirm_delivery()  # a batch for each, because memory grows with batches
+            while self.cluster['n1'].metric('mailroom_backlog_bytes') < 3 << 20:
+                for _ in range(2000):
+                    channel.basic_publish('', 'large.aside', 'x')
+        self.cluster.background('publish live', 'x' * 100000, '--count=1000')
+        until(lambda: self.count('large.aside', 'dropped'), 'the drops')
+        self.assertEqual(self.bodies('small.aside'), ['kept'])
+
+
 class Rights(Steps):
     shared = dict(tls=True)
 
