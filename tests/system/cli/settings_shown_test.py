@@ -55,7 +55,7 @@ class Shown(harness.Case):
                 ('overflow', 'drop-oldest', '--max-messages 5', 'no effect'),
                 ('dead-letter-on', 'expired', '--dead-letter x', 'no effect'),
                 ('dead-letter-key', 'k', '--dead-letter-exchange amq.topic', 'no effect'),
-                ('max-deliveries', '3', '--dead-letter x', 'dropped'),
+                ('max-deliveries', '3 --durability none', '--dead-letter x', 'dropped'),
                 ('ttl', '1h --dead-letter x', '--dead-letter-on expired', 'do not become dead letters'),
                 ('dispatch', 'key --partitions 2 --route round-robin', '--route key', 'within each partition'))):
             self.do(f'mailbox create @.{i} --{setting} {alone}', f'mailbox create @.{i}b --{setting} {alone} {partner}')

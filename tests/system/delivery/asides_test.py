@@ -179,7 +179,7 @@ class Memory(Steps):
         with self.cluster['n1'].pika() as connection:
             channel = connection.channel()
             channel.confirm_delivery()  # a batch for each, because memory grows with batches
-            while self.cluster['n1'].metric('mailroom_backlog_bytes') < 3 << 20:
+            while self.cluster['n1'].metric('mailroom_backlog_memory_bytes') < 3 << 20:
                 for _ in range(2000):
                     channel.basic_publish('', 'large.aside', 'x')
         self.cluster.background('publish live', 'x' * 100000, '--count=1000')

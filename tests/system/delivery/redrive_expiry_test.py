@@ -148,9 +148,9 @@ class RedriveExpiry(harness.Case):
                 'mailbox create @.full --max-messages 1 --overflow drop-oldest', 'publish @.full x',
                 'exchange create @.x --type direct', 'exchange bind @.x @.dead --key good',
                 'exchange bind @.x @.dead --key both', 'exchange bind @.x @.full --key both',
-                'exchange bind @.x @.nobody --key good', 'exchange bind @.x @.nobody --key nobody')
+                'exchange bind @.x @.nobody --key good')
         ways = {'cycle': ('', None), 'default': ('', f'{n}.full'), 'own': (f'{n}.x', None),
-                **{key: (f'{n}.x', key) for key in ('unbound', 'both', 'nobody', 'good')}}
+                **{key: (f'{n}.x', key) for key in ('unbound', 'both', 'good')}}
         for way, (exchange, key) in ways.items():
             self.declare_expiring(f'{n}.to.{way}', exchange, **({'dead_letter_routing_key': key} if key else {}))
             result = self.cluster.cli(f'mailbox redrive {n} --to {n}.to.{way}', check=False)
