@@ -87,12 +87,14 @@ class Forecast(harness.Case):
 
     def test_a_restore_follows_dead_letters_to_their_end(self):
         self.back_up(f'mailbox create @ {DIES} --dead-letter @.next')
-        ends = {'--no-default': 'no subscription', '--ttl 1ms': 'without a dead letter',
+        ends = {'--ttl 1ms': 'without a dead letter',
                 f'{DIES} --dead-letter @': 'cycle', f'{DIES} --dead-letter-exchange amq.fanout': 'no binding'}
         for settings, reason in ends.items():
             self.do(f'mailbox create @.next {settings}')
             self.assert_left_out(reason)
             self.do('mailbox delete @.next')
+        self.do('mailbox create @.next --no-default', 'restore @ --mailbox @', 'subscription create @.next default',
+                'consume @.next --count 20')
 
     def test_restored_jobs_may_wait_in_their_next_mailbox(self):
         self.back_up('mailbox create @.work --ttl 29s', f'mailbox create @ {DIES} --dead-letter @.work')

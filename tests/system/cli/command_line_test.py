@@ -130,7 +130,7 @@ class CommandLine(harness.Case):
         self.assertIn('completion', groups[-1])
 
     def test_an_event_can_be_found_by_its_kind(self):
-        self.cli('mailbox create Q')
+        self.cli('mailbox create Q --durability none')
         self.cli('publish Q job')
         self.cli('consume Q --count 1 --exec', 'exit 65')
         event = json.loads(harness.until(lambda: self.cli('--json events --mailbox Q').stdout).splitlines()[-1])
