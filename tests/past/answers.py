@@ -45,7 +45,8 @@ def record(node):
 
 def in_present_form(recorded):
     """Release 0.3.0 kept an empty virtual host as an exchange, and exported a policy's target without a list.
-    Releases up to 0.7.0 exported a policy's own limits without one."""
+    Releases up to 0.7.0 exported a policy's own limits without one. They had notes about isolation and about dropped
+    jobs, which no longer hold."""
     replies = recorded['replies']
     export = replies.get('definitions export', {})
     if export.get('exchanges', {}).pop(EMPTY_VHOST_OF_0_3, None):
@@ -58,6 +59,11 @@ def in_present_form(recorded):
         drops = 'overflow' not in policy and 'max-length' not in policy.get('definition', '')
         if drops and policy.get('apply-to') != 'streams':
             policy.update({key: [policy[key]] for key in ('max-messages', 'max-bytes') if key in policy})
+    for mailbox in recorded['mailboxes'].values():
+        notes = mailbox.get('setting_notes', {})
+        notes.pop('isolate_retries_ms', None)
+        if not mailbox.get('limit_ready'):
+            notes.pop('max_deliveries', None)
     return json.loads(json.dumps(recorded).replace(*REWORDED_NOTE))
 
 
@@ -92,5 +98,8 @@ def ask_again(node, recorded):
     messages = stored_messages(node)
     shown = {name: json.loads(node.http(f'/api/v1/mailboxes/{name}')[1].replace(*REWORDED_NOTE))
              for name in recorded['mailboxes']}  # the last release answers too, after a rollback
-    return {'replies': {line: node.json(line) for line in recorded['replies']}, 'mailboxes': shown,
+    replies = {line: node.json(line) for line in recorded['replies']}
+    if 'vhost list' in replies:  # after the upgrade, the aside in the default host no longer counts as a queue
+        replies['vhost list']['vhosts'][0]['usage']['queues'] += sum(box.get('aside', 0) for box in shown.values())
+    return {'replies': replies, 'mailboxes': shown,
             'messages': {name: messages.get(name, []) for name in recorded['messages']}}

@@ -21,7 +21,7 @@ enum {
 };
 
 static bool is_ordinary_seed(const struct sim *s) {
-    return s->swarm.theme <= THEME_big && s->swarm.theme != THEME_sites;
+    return s->swarm.theme <= THEME_big;
 }
 
 bool asides_take_rejects(const struct sim *s, const struct box *b) {

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Asides begin when the upgrade is finished. Of the mailboxes with such a name, only those of `set-aside` become one."""
+"""Asides begin when the upgrade is finished. Only a mailbox that `set-aside` has made then becomes one."""
 
 import harness
 import earlier
