@@ -11,6 +11,12 @@ const struct metadata_mailbox *asides_source(const struct metadata *m, const cha
     return b && !b->settings.aside ? b : NULL;
 }
 
+const struct metadata_mailbox *asides_find(const struct metadata *m, const char *mailbox) {
+    char name[NAME_BYTES_MAX + 1];
+    const struct metadata_mailbox *b = aside_name(mailbox, name) ? metadata_mailbox_named(m, name) : NULL;
+    return b && b->settings.aside ? b : NULL;
+}
+
 bool asides_name_is_taken(const struct metadata *m, const char *mailbox, const struct mailbox_settings *s) {
     char name[NAME_BYTES_MAX + 1];
     if (!past_has_safe_defaults(m) || !aside_is_wanted(s) || !aside_name(mailbox, name))
@@ -29,6 +35,10 @@ bool asides_is_created(const struct metadata *m, const struct command *create) {
     return past_has_safe_defaults(m) && source && aside_is_wanted(&source->settings) && aside_may_be(s);
 }
 
+static uint64_t default_bytes(const struct mailbox_settings *source) {
+    return source->max_bytes ? source->max_bytes : ASIDE_BYTES;
+}
+
 void asides_take_defaults(const struct metadata *m, const char *name, struct declaration *d) {
     const struct metadata_mailbox *source = asides_source(m, name);
     const struct mailbox_settings none = {0}, *from = source ? &source->settings : &none;
@@ -41,7 +51,7 @@ void asides_take_defaults(const struct metadata *m, const char *name, struct dec
     if (!(named & SETTING_BIT(ttl)))
         s->ttl = ASIDE_AGE_US;
     if (!(named & SETTING_BIT(max_bytes)))
-        s->max_bytes = from->max_bytes ? from->max_bytes : ASIDE_BYTES;
+        s->max_bytes = default_bytes(from);
     if (!(named & SETTING_BIT(overflow)) && !MUTATED(full_aside_refuses))
         s->overflow = OVERFLOW_DROP_OLDEST;
     if (named & ~SETTING_BIT(aside))
@@ -50,6 +60,23 @@ void asides_take_defaults(const struct metadata *m, const char *name, struct dec
     s->replicas = MAX(s->replicas, from->replicas);
     if (from->durability == DURABILITY_WRITTEN)
         s->durability = DURABILITY_WRITTEN;
+}
+
+void asides_follow_limit(struct apply *a, const struct metadata_mailbox *source) {
+    const struct metadata_mailbox *aside = source->settings.aside ? NULL : asides_find(a->m, source->name);
+    const struct policy *policies[POLICY_LAYERS];
+    struct mailbox_settings next;
+    struct declaration d;
+    if (!aside)
+        return;
+    mailbox_declaration(aside, &d);
+    bool has_default = d.own.max_bytes && !(declaration_named(&d) & SETTING_BIT(max_bytes));
+    if (!has_default || d.own.max_bytes >= default_bytes(&source->settings))
+        return;
+    d.own.max_bytes = default_bytes(&source->settings);
+    policies_named(a->m, aside->name, &d, policies);
+    settings_in_force(policies, aside->name, &d, &next);
+    mailbox_put(a, &metadata_slot_named(a->m, aside->name)->mailbox, &d, &next);
 }
 
 void asides_note_name(struct apply *a, const char *name) {

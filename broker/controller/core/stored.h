@@ -14,6 +14,7 @@ struct controller_link;
 
 struct stored_sum {
     int64_t messages, bytes;
+    int64_t aside_messages, aside_bytes; /* the part in asides that give way */
 };
 
 struct stored_sums {

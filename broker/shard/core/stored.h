@@ -25,6 +25,7 @@ struct partition_stored {
     struct limited_vhost *vhost;          /* whose `unreported` includes that change; may be NULL */
     struct hosted_partition *prev, *next; /* in shard_stored.changed; prev NULL: not in it */
     struct hosted_partition *prev_aside, *next_aside; /* in shard_stored.asides, likewise */
+    usec_t over_since; /* of an aside: its host has been beyond a limit since then; 0: it is not */
 };
 
 struct shard_stored {
@@ -38,7 +39,7 @@ struct shard_stored {
 
 /* After each publish and pump, and when the partition is closed. */
 void stored_count(struct hosted_partition *h);
-/* Lets the asides drop letters wherever these would make publishers wait. Call it before the pumps. */
+/* Lets the asides drop letters wherever their host or node lacks room. Call it before the pumps. */
 void stored_shed(struct shard *s);
 /* Sends a report if one is due. True: another turn is needed for the rest. */
 bool stored_turn(struct shard *s);

@@ -26,15 +26,17 @@ static void explain_letters(struct explain *x, const mr_mailbox_info *aside) {
     const struct mailbox_settings s = internal_in_force(aside->declared);
     const char *name = info_arguments(x->info, aside->name, "");
     char text[TEXT_BYTES] = "", number[40], value[32], limit[32];
-    uint64_t letters = 0, bytes = 0;
+    uint64_t letters = 0, bytes = 0, dropped = 0;
     int64_t now = wall_us(), oldest = now;
     for (size_t i = 0; i < aside->partitions_count; i++) {
         const struct partition_status *p = internal_partition(aside, i);
         letters += p->aside_letters;
         bytes += p->bytes;
-        for (size_t k = 0; k < p->subscriptions_count; k++)
+        for (size_t k = 0; k < p->subscriptions_count; k++) {
+            dropped += p->subscriptions[k]->dropped + p->subscriptions[k]->expired;
             if (p->subscriptions[k]->oldest_us)
                 oldest = MIN(oldest, p->subscriptions[k]->oldest_us);
+        }
     }
     if (!letters)
         return;
@@ -42,8 +44,11 @@ static void explain_letters(struct explain *x, const mr_mailbox_info *aside) {
     if (s.ttl > 0)
         append(text, "; the oldest expires in %s", duration_about(MAX(s.ttl - (now - oldest), 0), value));
     if (s.max_bytes && s.overflow == OVERFLOW_DROP_OLDEST)
-        append(text, "; it has %s, and drops the oldest beyond %s", size_about(bytes, value),
-               size_about(s.max_bytes, limit));
+        append(text, "; it has %s, and drops the oldest beyond %s%s", size_about(bytes, value),
+               size_about(s.max_bytes, limit),
+               route_prefix_size(aside->name) ? ", or beyond a limit of its virtual host" : "");
+    if (dropped)
+        append(text, "; it has already dropped %s", messages_text(dropped, "", number));
     add_finding(
         x, FINDING_ASIDE, info_text(x->info, text),
         fmt(x,

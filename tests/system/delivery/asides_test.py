@@ -144,7 +144,8 @@ class Hosts(Steps):
         self.cluster.restart()
         self.do('mailbox delete vh.one.b')
         self.assertIn('max-queues', self.do('mailbox create vh.one.c', check=False).stderr)
-        self.do('mailbox delete vh.one.b.aside', 'mailbox create vh.one.c')
+        self.do('mailbox create vh.one.b', 'mailbox delete vh.one.b', 'mailbox delete vh.one.b.aside',
+                'mailbox create vh.one.c')
 
     def test_asides_make_room_for_publishers(self):
         for host, limit in ('counted', '--max-messages 100'), ('weighed', '--max-bytes 140KiB'):
@@ -160,6 +161,38 @@ class Hosts(Steps):
             left = self.bodies(f'{jobs}.aside')
             self.assertGreater(len(left), 15)
             self.assertEqual(left, letters[-len(left):])
+            self.assertIn('already dropped', self.do(f'explain {jobs}', check=False).stdout)
+
+    def test_letters_that_move_together_are_not_dropped_for_counting_twice(self):
+        for host, limit in ('many', '--max-messages 1000'), ('large', '--max-bytes 10MiB'):
+            jobs = f'vh.{host}.jobs'
+            self.do(f'vhost create {host} {limit}', f'mailbox create {jobs}')
+            self.cluster.cli('publish', jobs, 'x' * 10000, '--count=900')
+            with self.cluster['n1'].pika(virtual_host=host) as connection:
+                channel = connection.channel()
+                tags = [until(lambda: channel.basic_get('jobs')[0]).delivery_tag for _ in range(900)]
+                channel.basic_nack(tags[-1], multiple=True, requeue=False)
+            until(lambda: self.count(jobs, 'dead') == 900, 'the letters')
+            self.assertEqual(self.do(f'mailbox redrive {jobs}.aside').stdout, 'moved 900 messages\n')
+
+    def test_publishers_do_not_wait_for_an_aside_whose_letters_are_held(self):
+        self.do('vhost create held --max-messages 100', 'mailbox create vh.held.jobs')
+        self.give_up('vh.held.jobs', *map(str, range(90)))
+        until(lambda: self.count('vh.held.jobs', 'dead') == 90, 'the letters')
+        self.cluster.background('consume vh.held.jobs.aside --no-ack --credit 100')
+        until(lambda: self.count('vh.held.jobs.aside', 'leased') == 90, 'the leases')
+        for _ in range(10):
+            self.do('publish vh.held.jobs live --count 10')
+        self.assertIn('max-messages', self.do('--timeout 1s publish vh.held.jobs more', check=False).stderr)
+
+    def test_the_default_size_grows_with_that_of_the_mailbox(self):
+        self.do('mailbox create growing --max-bytes 1MiB')
+        self.give_up('growing', 'job')
+        self.expect('growing.aside', ['job'])
+        for update, size in (('growing --max-bytes 5MiB', 5), ('growing --max-bytes 2MiB', 5),
+                             ('growing.aside --max-bytes 3MiB', 3), ('growing --max-bytes 9MiB', 3)):
+            self.do(f'mailbox update {update}')
+            self.expect_settings('growing.aside', max_bytes=size << 20)
 
     def test_a_host_below_its_limit_keeps_all(self):
         self.do('vhost create roomy --max-messages 100', 'mailbox create vh.roomy.jobs')
@@ -253,6 +286,7 @@ class Rights(Steps):
         self.do('mailbox create q.b --max-bytes 1MiB', 'mailbox create q.b.aside --ttl 1s', user=user)
         self.assertIn('q.*', self.do('mailbox update q.a.aside --max-bytes 2MiB', user=user, check=False).stderr)
         self.assertIn('q.*', self.define('q.c.aside', user, aside=True))
+        self.do('mailbox delete q.a', 'mailbox create q.a --max-bytes 1MiB', user=user)
 
 
 class Copies(Steps):
