@@ -187,8 +187,8 @@ enum err budget_refusal(struct hosted_partition *h, size_t bytes, const char **t
         return ERR_NO_MEMORY;
     }
     if (peers_memory_full(h)) {
-        *text = "stored messages have reached a node's memory limit: raise limits.memory, or let the "
-                "consumers catch up";
+        *text = "stored messages have reached a node's memory limit: raise limits.memory, let the "
+                "consumers catch up, or shorten a --dedup-window";
         return ERR_NO_MEMORY;
     }
     if (h->settings.durability != DURABILITY_NONE && budget_crowded(h->shard))

@@ -1,9 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Priorities, a message's own time to live, ids, back-off, pause, and long backlogs. */
+#include <stdio.h>
+
 #include <criterion/criterion.h>
 #include <criterion/new/assert.h>
 #include <stdlib.h>
 
+#include "mailbox/dispatcher.h"
 #include "world.h"
 
 #define ID(text) .id = {text, sizeof(text) - 1}
@@ -159,6 +162,20 @@ STORY(ids, the_default_window_knows_exact_repeats_for_two_minutes, DEFAULT_WINDO
     world_wait(w, USEC_S);
     PUBLISH(w, {ID("a")});
     EXPECT(w, "receipt j/1 at 0 -1\nreceipt j/2 at 2 -0\nreceipt j/3 at 2\n");
+}
+
+STORY(ids, a_table_is_charged_for_its_growth_only_when_it_is_nearly_full, DEFAULT_WINDOW) {
+    const struct ids *ids = &w->follower->ledger.ids;
+    size_t slot_bytes = sizeof *ids->items + sizeof *ids->buckets;
+    publish_ids(w, 1);
+    size_t capacity = ids->capacity;
+    for (unsigned i = 0; ids->count < capacity; i++) {
+        char id[16];
+        if (ids->count <= capacity - capacity / 32)
+            cr_assert(eq(sz, mailbox_id_memory(w->follower), capacity * slot_bytes));
+        PUBLISH(w, {.id = {id, (size_t)snprintf(id, sizeof id, "more-%u", i)}});
+    }
+    cr_assert(eq(sz, mailbox_id_memory(w->follower), 2 * capacity * slot_bytes));
 }
 
 STORY(ids, the_default_window_forgets_its_oldest_if_memory_is_short, DEFAULT_WINDOW) {
