@@ -27,8 +27,8 @@ class OwnDelay(harness.Case):
             worker.basic_publish('', 'results', b'another mailbox waits for the same node')
             time.sleep(DELAY_S)
         worker.basic_ack(done.delivery_tag)
-        harness.until(lambda: (c := self.counts())['acked'] + c['dropped'] == 2, 'the end of both leases')
-        self.assertEqual((self.counts()['acked'], self.counts()['dropped']), (1, 1))
+        harness.until(lambda: (c := self.counts())['acked'] + c['dead'] == 2, 'the end of both leases')
+        self.assertEqual((self.counts()['acked'], self.counts()['dead']), (1, 1))
 
     def test_pause(self):
         self.check_lease_stands(passing_faults.pause)
@@ -52,8 +52,8 @@ class OwnDelay(harness.Case):
         node.kill('gateway')
         harness.until(self.counts, 'the shard to answer a new gateway')
         storage.set()
-        harness.until(lambda: self.counts()['ready'] or self.counts()['dropped'], 'the end of the lease')
-        self.assertEqual((self.counts()['ready'], self.counts()['dropped']), (1, 0))
+        harness.until(lambda: self.counts()['ready'] or self.counts()['dead'], 'the end of the lease')
+        self.assertEqual((self.counts()['ready'], self.counts()['dead']), (1, 0))
 
 
 if __name__ == '__main__':

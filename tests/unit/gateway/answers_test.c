@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "client/lib/admin/admin.h"
 #include "client/lib/proxy/proxy.h"
 #include "front/access.h"
 #include "gateway/handlers.h"
@@ -97,6 +98,20 @@ const char *__wrap_link_peer(const struct link *link) {
 const struct user *proxy_user_lock(mr_client *client, bool *logs_in) {
     *logs_in = true;
     return ((struct session *)client)->rights.user;
+}
+
+/* The front calls these three only for the name of an aside, and no question has one. */
+int mr_mailbox_resolve(mr_client *client, const char *address, int64_t timeout_ms, const mr_resolved **out,
+                       mr_error *error) {
+    abort();
+}
+
+struct mailbox_settings internal_in_force(const mr_declared *declared) {
+    abort();
+}
+
+void mr_info_free(const void *info) {
+    abort();
 }
 
 bool proxy_user_is_stored(const mr_client *client) {
