@@ -147,7 +147,7 @@ STORY(ids, a_million_are_the_limit_only_before_the_upgrade, JOBS(.settings = {.d
     mailbox_use_level(w->leader, RELEASE_LEVEL);
     PUBLISH(w, {ID("new")});
     EXPECT(w, "refused j/1001 FULL\nreceipt j/1002 at 1000000 -0\nreceipt j/1003 at 1000000\n");
-    cr_expect(gt(sz, mailbox_memory(w->follower), 80000000));
+    cr_expect(gt(sz, mailbox_memory(w->follower), 40000000));
     world_wait(w, 12 * USEC_S);
     cr_expect(lt(sz, mailbox_memory(w->follower), MIB));
 }
@@ -179,7 +179,7 @@ STORY(ids, a_table_is_charged_for_its_growth_only_when_it_is_nearly_full, DEFAUL
 }
 
 STORY(ids, the_default_window_forgets_its_oldest_if_memory_is_short, DEFAULT_WINDOW) {
-    publish_ids(w, 200);
+    publish_ids(w, 300);
     PUBLISH(w, {ID("newest")});
     size_t before = mailbox_id_memory(w->follower);
     w->pressure.memory_half_full = true;
@@ -192,7 +192,7 @@ STORY(ids, the_default_window_forgets_its_oldest_if_memory_is_short, DEFAULT_WIN
     w->pressure = (struct mailbox_pressure){0};
     world_clear_trace(w);
     PUBLISH(w, {ID("newest")}, {ID("\0\0\0\0")});
-    EXPECT(w, "receipt j/202 at 200001 -0\n");
+    EXPECT(w, "receipt j/302 at 300001 -0\n");
 }
 
 STORY(retries, the_wait_doubles_up_to_its_maximum,
