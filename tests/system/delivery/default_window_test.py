@@ -86,9 +86,9 @@ class Memory(harness.Case):
     def test_the_default_forgets_and_a_named_window_warns_and_refuses(self):
         self.cluster = self.start(config={'limits': {'memory': '64MiB'}})
         self.do('mailbox create plain', 'publish plain x --id a --count 1000000', 'mailbox delete plain',
-                'mailbox create named --dedup-window 1h', 'publish named x --id a --count 230000')
+                'mailbox create named --dedup-window 1h', 'publish named x --id a --count 460000')
         until(lambda: 'mostly dedup ids' in self.cluster.cli('cluster status', check=False).stdout)
-        self.assertIn('memory', self.do('publish named x --id b --count 200000', check=False).stderr)
+        self.assertIn('memory', self.do('publish named x --id b --count 400000', check=False).stderr)
         self.do('mailbox update named --dedup-window 1ms')
         until(lambda: not self.do('publish named x --id c', check=False).returncode)
 

@@ -1,7 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Priorities, a message's own time to live, ids, back-off, pause, and long backlogs. */
-#include <stdio.h>
-
 #include <criterion/criterion.h>
 #include <criterion/new/assert.h>
 #include <stdlib.h>
@@ -164,18 +162,32 @@ STORY(ids, the_default_window_knows_exact_repeats_for_two_minutes, DEFAULT_WINDO
     EXPECT(w, "receipt j/1 at 0 -1\nreceipt j/2 at 2 -0\nreceipt j/3 at 2\n");
 }
 
-STORY(ids, a_table_is_charged_for_its_growth_only_when_it_is_nearly_full, DEFAULT_WINDOW) {
-    const struct ids *ids = &w->follower->ledger.ids;
-    size_t slot_bytes = sizeof *ids->items + sizeof *ids->buckets;
-    publish_ids(w, 1);
-    size_t capacity = ids->capacity;
-    for (unsigned i = 0; ids->count < capacity; i++) {
-        char id[16];
-        if (ids->count <= capacity - capacity / 32)
-            cr_assert(eq(sz, mailbox_id_memory(w->follower), capacity * slot_bytes));
-        PUBLISH(w, {.id = {id, (size_t)snprintf(id, sizeof id, "more-%u", i)}});
+static struct id_hash numbered(uint64_t n) {
+    return (struct id_hash){batch_key_hash(&n, sizeof n), n};
+}
+
+Test(ids, the_table_knows_exactly_its_ids_while_it_grows_and_shrinks) {
+    struct ids ids = {0};
+    uint64_t first = 0, end = 0;
+    for (uint64_t step = 0; step < 400; step++) {
+        uint64_t dice = numbered(step).low;
+        for (uint64_t added = dice % 700; added--; end++) {
+            size_t before = ids_memory(&ids);
+            ids_add(&ids, numbered(end), (int64_t)end + 1);
+            cr_assert(ids_memory(&ids) <= before + before / 50 + 2 * KIB, "the memory grows smoothly");
+        }
+        const uint64_t forgotten[] = {0, 0, 0, 1, ids.count / 9, ids.count / 2, ids.count - ids.count / 40, ids.count};
+        uint64_t count = forgotten[dice / 700 % (step % 5 ? 5 : 8)];
+        count = count < ids.count ? count : ids.count;
+        ids_forget(&ids, count);
+        first += count;
+        uint64_t wrong = 0;
+        for (uint64_t n = first > 50 ? first - 50 : 0; n < end + 50; n++)
+            wrong += ids_has(&ids, numbered(n), 0) != (first <= n && n < end);
+        cr_assert(eq(u64, wrong, 0), "step %d", (int)step);
+        cr_assert(ids_memory(&ids) <= ids.count * 200 + 3 * KIB);
     }
-    cr_assert(eq(sz, mailbox_id_memory(w->follower), 2 * capacity * slot_bytes));
+    ids_free(&ids);
 }
 
 STORY(ids, the_default_window_forgets_its_oldest_if_memory_is_short, DEFAULT_WINDOW) {
@@ -185,7 +197,7 @@ STORY(ids, the_default_window_forgets_its_oldest_if_memory_is_short, DEFAULT_WIN
     w->pressure.memory_half_full = true;
     world_turn(w);
     cr_expect(lt(sz, mailbox_id_memory(w->follower), before));
-    cr_expect(gt(sz, mailbox_id_memory(w->follower), 4 * MIB));
+    cr_expect(gt(sz, mailbox_id_memory(w->follower), 2 * MIB));
     w->pressure.memory_full = true;
     world_turn(w);
     cr_expect(lt(sz, mailbox_id_memory(w->follower), 4 * KIB));
