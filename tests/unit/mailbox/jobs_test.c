@@ -3,6 +3,7 @@
 #include <criterion/criterion.h>
 #include <criterion/new/assert.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "mailbox/dispatcher.h"
 #include "world.h"
@@ -188,6 +189,27 @@ Test(ids, the_table_knows_exactly_its_ids_while_it_grows_and_shrinks) {
         cr_assert(ids_memory(&ids) <= ids.count * 200 + 3 * KIB);
     }
     ids_free(&ids);
+}
+
+STORY(ids, a_checkpoint_is_read_in_steps, DEFAULT_WINDOW) {
+    struct ledger_reader reader = {0};
+    struct ledger read;
+    publish_ids(w, 1);
+    world_wait(w, USEC_S);
+    PUBLISH(w, {ID("later")});
+    struct encoder written = {0}, again = {0};
+    ledger_write(&w->follower->ledger, &written);
+    struct decoder d = decoder_of(written.data, written.size);
+    for (size_t before = 0; reader.stage < READ_DONE; before = reader.ledger.ids.count) {
+        ledger_read_step(&reader, d, 100);
+        cr_assert(le(sz, reader.ledger.ids.count, before + 100));
+    }
+    cr_assert(ledger_read_finish(&reader, &read, &d));
+    ledger_write(&read, &again);
+    cr_assert(again.size == written.size && memcmp(again.data, written.data, again.size) == 0);
+    ledger_free(&read);
+    encoder_free(&written);
+    encoder_free(&again);
 }
 
 STORY(ids, the_default_window_forgets_its_oldest_if_memory_is_short, DEFAULT_WINDOW) {
