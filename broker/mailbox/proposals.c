@@ -31,9 +31,18 @@ static void ring_grow(struct dispatcher *d) {
     q->capacity = capacity;
 }
 
+void propose_owed_settings(struct dispatcher *d) {
+    struct encoder e = {0};
+    d->owes_settings = false;
+    settings_encode(&d->latest_settings, &e);
+    propose(d, (struct proposal){.type = ENTRY_SETTINGS}, encoder_body(&e));
+}
+
 uint64_t propose(struct dispatcher *d, struct proposal p, struct body *body) {
     struct proposals *q = &d->proposals;
     uint32_t level = d->mailbox->usable_level;
+    if (d->owes_settings)
+        propose_owed_settings(d);
     /* A new release level is written only before another entry, so that idle partitions write nothing after
      * an upgrade. */
     if (level > d->proposed_level) {

@@ -191,6 +191,19 @@ Test(ids, the_table_knows_exactly_its_ids_while_it_grows_and_shrinks) {
     ids_free(&ids);
 }
 
+STORY(ids, an_unused_partition_writes_its_defaults_only_with_its_first_message, WORLD(.level = RELEASE_LEVEL)) {
+    size_t entries = w->log_count;
+    w->settings.drops_repeats = true;
+    w->settings.ack_timeout = QUEUE_ACK_TIMEOUT_US;
+    mailbox_settings(w->leader, &w->settings, &w->fx);
+    world_turn(w);
+    cr_expect(eq(sz, w->log_count, entries));
+    PUBLISH(w, {ID("a")});
+    PUBLISH(w, {ID("a")});
+    EXPECT(w, "receipt j/1 at 0\nreceipt j/2 at 1 -0\n");
+    cr_expect(settings_equal(&w->follower->ledger.settings, &w->settings));
+}
+
 STORY(ids, a_checkpoint_is_read_in_steps, DEFAULT_WINDOW) {
     struct ledger_reader reader = {0};
     struct ledger read;
