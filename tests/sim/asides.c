@@ -72,13 +72,17 @@ static void clear_way(struct process *p, const struct metadata_mailbox *found) {
     controller_request(p, &c);
 }
 
+static bool kept_letters(const struct log *l) {
+    return l->dead_messages > l->letters_shed;
+}
+
 bool asides_reconcile(struct sim *s, struct process *p, struct box *b) {
     const struct metadata *m = controller_metadata(p);
     char name[NAME_BYTES_MAX + 1];
     aside_name(b->name, name);
     const struct metadata_mailbox *found = metadata_mailbox_named(m, name);
     bool holds_letters = b->aside_partition && !power_may_lose(s, b->aside_partition) &&
-                         check_log(s, b->aside_partition)->dead_messages &&
+                         kept_letters(check_log(s, b->aside_partition)) &&
                          !check_log(s, b->aside_partition)->recovered;
     if (holds_letters && !metadata_partition(m, b->aside_partition))
         sim_violation(s, "kept", "%s has ended with its letters", name);
@@ -132,6 +136,9 @@ void asides_check_entry(struct sim *s, const struct partition *at, const struct 
     struct log *log = check_log(s, at->id);
     if (e->type == ENTRY_LEVEL && s->swarm.older_level)
         log->keeps_from = e->index + TURN_ENTRIES_MAX + 1;
+    if (e->type == ENTRY_DROP && ledger_of(at)->settings.aside)
+        for (struct entry_ranges r = entry_ranges(e); entry_ranges_next(&r);)
+            log->letters_shed += r.range.kind == DROP_OVERFLOW ? r.range.end - r.range.first : 0;
     if (e->type == ENTRY_BATCH)
         check_letters(s, at, e);
     if (e->type == ENTRY_SETTLE && ledger_of(at)->level >= GATE_SAFE_DEFAULTS && e->index >= log->keeps_from)

@@ -119,6 +119,7 @@ struct log {
     struct stored_letter *dead_letters;
     size_t dead_letters_count, dead_letters_capacity;
     uint64_t dead_messages; /* in these batches */
+    uint64_t letters_shed;  /* of an aside: dropped to make room */
     uint64_t keeps_from;    /* the first index at which the new level keeps failed jobs */
     struct job_log jobs;
     /* The subscription was deleted and recreated under the same name, because requests were reordered. Until
