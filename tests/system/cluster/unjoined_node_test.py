@@ -29,8 +29,8 @@ class UnjoinedNode(harness.Case):
         clients = [cluster.background(command, '--timeout', '100s', '--server', servers) for command in commands]
         await_clients(newcomer, len(clients))
         member.start()
+        self.assertEqual(clients[-1].communicate(timeout=harness.PATIENCE)[0], 'first\n')
         self.assertEqual([client.wait(harness.PATIENCE) for client in clients], [0] * len(clients))
-        self.assertEqual(clients[-1].stdout.read(), 'first\n')
         self.assertEqual(harness.bodies(member.consume('jobs', 1)), ['second'])
 
     def test_clients_wait_while_no_node_has_a_cluster(self):

@@ -9,11 +9,11 @@ import earlier
 
 # One message in each command, because timing decides how several would be packed into batches.
 WORK = """
-mailbox create dead --route key
-mailbox create jobs --partitions 3 --route key --dead-letter dead
-mailbox create held --route key --dead-letter dead
-mailbox create paused --route key --max-messages 2
-mailbox create log --route key --stream --retain 1d
+mailbox create dead --route key --ack-timeout 30s
+mailbox create jobs --partitions 3 --route key --dead-letter dead --ack-timeout 30s
+mailbox create held --route key --dead-letter dead --ack-timeout 30s
+mailbox create paused --route key --max-messages 2 --ack-timeout 30s
+mailbox create log --route key --stream --retain 1d --ack-timeout 30s
 subscription create jobs audit
 subscription pause paused default
 publish jobs a --key one
@@ -37,7 +37,9 @@ consume log --from first --count 3
 NAMES = 'dead', 'jobs', 'held', 'paused', 'log'
 # Only the types of these fields are compared: times, addresses, and the sizes of structs.
 VARYING = {'oldest', 'next_due', 'holds_since', 'idle_since', 'head_message_timestamp', 'id', 'host', 'memory'}
-CHANGED = {'/api/queues.2.messages = 0'}  # the count of `jobs` now includes its delayed message
+CHANGED = {'/api/queues.2.messages = 0',  # the count of `jobs` now includes its delayed message
+           '# HELP mailroom_mailbox_oldest_message_age_seconds age of the oldest unsettled message; 0: there is none',
+           *(f'{name}.setting_notes = {{}}' for name in NAMES)}  # a note now names the default dedup window
 
 
 def leaves(value, path):
