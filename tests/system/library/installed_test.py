@@ -236,7 +236,7 @@ class Installed(Case):
         server = self.start_example('libuv.c', self.name)
         self.assertEqual(self.run_example('request.c', self.name, *['abc', 'hello'] * 10), '3 bytes\n5 bytes\n' * 10)
         self.stop(server, 20)
-        self.assertEqual(self.subscription()['dropped'], 1)
+        self.assertEqual(self.subscription()['dead'], 1)
 
     def test_example_prefork(self):
         def answering():
@@ -260,7 +260,7 @@ class Installed(Case):
         self.cluster.cli('mailbox create --max-deliveries 3 --dead-letter ""', self.name)
         self.cluster.cli('publish', self.name, 'no number', '12')
         program = self.start_example('handles.cpp', self.name, stderr=subprocess.STDOUT)
-        harness.until(lambda: (state := self.subscription())['dropped'] == state['acked'] == 1)
+        harness.until(lambda: (state := self.subscription())['dead'] == state['acked'] == 1)
         self.assertEqual(sorted(self.stop(program, 1).splitlines()), ['144'] + ['job failed: stoi'] * 3)
 
 
