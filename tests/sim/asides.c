@@ -86,6 +86,8 @@ bool asides_reconcile(struct sim *s, struct process *p, struct box *b) {
                          !check_log(s, b->aside_partition)->recovered;
     if (holds_letters && !metadata_partition(m, b->aside_partition))
         sim_violation(s, "kept", "%s has ended with its letters", name);
+    if (b->aside_partition && !metadata_partition(m, b->aside_partition))
+        s->clients->dead_letters_lost = true; /* the next aside does not know which letters this one had */
     if (found && found->settings.aside)
         b->aside_partition = found->partitions[0];
     if (found && s->faults_over)
