@@ -73,7 +73,7 @@ struct epoch_leader {
 
 struct stored_letter {
     struct producer_id producer;
-    uint64_t sequence;
+    uint64_t sequence, offset, epoch;
 };
 
 struct subscription_start { /* where the log ended when a subscription was created */
