@@ -16,7 +16,8 @@ bool asides_name_is_taken(const struct metadata *m, const char *mailbox, const s
 bool asides_is_created(const struct metadata *m, const struct command *create);
 /* Sets the limits of a new aside, unless its creation names them. */
 void asides_take_defaults(const struct metadata *m, const char *name, struct declaration *d);
-/* Call this function after a mailbox was created, or its max-bytes has changed. A default limit only grows. */
+/* Call this function after a mailbox was created, or its max-bytes has changed. A default limit only grows.
+ */
 void asides_follow_limit(struct apply *a, const struct metadata_mailbox *source);
 /* Call this function after a mailbox with this name was created or deleted. */
 void asides_note_name(struct apply *a, const char *name);

@@ -6,7 +6,8 @@
 #include "model/settings/retry_defaults.h"
 
 static bool has_default(const struct dispatcher *d) {
-    return d->mailbox->usable_level >= GATE_SAFE_DEFAULTS && settings_back_off_by_default(&d->latest_settings);
+    return d->mailbox->usable_level >= GATE_SAFE_DEFAULTS &&
+           settings_back_off_by_default(&d->latest_settings);
 }
 
 bool backoff_is_on(const struct dispatcher *d) {

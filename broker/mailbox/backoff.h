@@ -4,8 +4,8 @@
  * (model/settings/retry_defaults.h).
  *
  * An AMQP client that closes its channel uses up an attempt of each message that it holds. Many clients do so
- * with their whole prefetch whenever they stop, so the default does not count these attempts as failures. Only
- * the leader knows of them: under a new leader, such a message merely waits longer when it does fail.
+ * with their whole prefetch whenever they stop, so the default does not count these attempts as failures.
+ * Only the leader knows of them: under a new leader, such a message merely waits longer when it does fail.
  */
 #ifndef MAILROOM_MAILBOX_BACKOFF_H
 #define MAILROOM_MAILBOX_BACKOFF_H

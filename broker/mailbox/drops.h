@@ -18,7 +18,7 @@ enum drop_cause {
     DROPPED_EXPIRED,
     DROPPED_OVERFLOW,
     DROPPED_PURGED,
-    DROPPED_DELETED,      /* with their subscription or mailbox */
+    DROPPED_DELETED, /* with their subscription or mailbox */
     DROP_CAUSES
 };
 
@@ -42,7 +42,7 @@ struct drop_sample {
 struct mailbox_drop {
     enum drop_cause cause;
     uint64_t messages;
-    uint64_t exhausted;      /* those of them that have used up their attempts */
+    uint64_t exhausted; /* those of them that have used up their attempts */
     struct drop_sample sample;
 };
 

@@ -2,22 +2,24 @@
 /*
  * Isolation: a message that crashes its consumer takes no other messages with it.
  *
- * A message is endangered if it has lost a second consumer, or if a loss has left it one attempt. The cause of
- * the loss may be among these messages. So a consumer that gets one pauses: it gets nothing more until it has
- * settled that message. The order of deliveries and the counting of attempts stay the same.
+ * A message is endangered if it has lost a second consumer, or if a loss has left it one attempt. The cause
+ * of the loss may be among these messages. So a consumer that gets one pauses: it gets nothing more until it
+ * has settled that message. The order of deliveries and the counting of attempts stay the same.
  *
  * A mailbox that names isolate-retries, and allows three attempts or more, takes every loss that leaves one
- * attempt seriously, even the orderly close of an AMQP channel. Below GATE_SAFE_DEFAULTS, that is the only rule.
+ * attempt seriously, even the orderly close of an AMQP channel. Below GATE_SAFE_DEFAULTS, that is the only
+ * rule.
  *
  * Some programs need more messages before they settle one, so pauses are limited:
  *
- * - They happen only in a window as long as the setting, or its default. The window begins with the first delivery of an
- *   endangered message after a loss. It belongs to the subscription, or each new consumer would get its own.
+ * - They happen only in a window as long as the setting, or its default. The window begins with the first
+ * delivery of an endangered message after a loss. It belongs to the subscription, or each new consumer would
+ * get its own.
  * - A later loss begins a new window, but does not prolong that of a consumer.
  * - A consumer leaves its window early when half of the message's lease has passed without an extension. The
  *   other half remains for a program that watches the lease.
- * - Most single losses have other causes than a message. So a consumer leaves its window after a second if the
- *   message has lost only one consumer.
+ * - Most single losses have other causes than a message. So a consumer leaves its window after a second if
+ * the message has lost only one consumer.
  * - If a consumer still holds messages after a pause, their leases last for a while longer (excuse_of). It
  *   joins no other window in that time, so that they can end.
  *
@@ -43,8 +45,8 @@ struct consumer_isolation {
 struct queue_isolation {
     struct ranges lost;       /* they have lost a consumer */
     struct ranges endangered; /* value.a: enum suspicion */
-    usec_t window_until; /* 0: no window has begun since the last loss */
-    size_t paused;       /* consumers */
+    usec_t window_until;      /* 0: no window has begun since the last loss */
+    size_t paused;            /* consumers */
 };
 
 struct consumer;

@@ -22,7 +22,8 @@ struct route_message {
     size_t more_keys_count;
     const struct route_header *headers;
     size_t headers_count;
-    const struct encoder *unbound; /* NULL, or mailboxes whose bindings do not count: NUL, then each with a NUL */
+    const struct encoder
+        *unbound; /* NULL, or mailboxes whose bindings do not count: NUL, then each with a NUL */
 };
 
 struct route_target {

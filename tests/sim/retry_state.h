@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-/* A look into a leader, for retries.c. The dispatcher's types and those of the simulated clients share names. */
+/* A look into a leader, for retries.c. The dispatcher's types and those of the simulated clients share names.
+ */
 #ifndef MAILROOM_SIM_RETRY_STATE_H
 #define MAILROOM_SIM_RETRY_STATE_H
 

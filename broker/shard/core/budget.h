@@ -48,8 +48,8 @@ struct resources {
 struct partition_memory {
     size_t other_bytes; /* consumers and transfers, which are counted but have no part of their own */
     size_t backlog_bytes, uncommitted_bytes, cache_bytes;
-    size_t history_bytes; /* backlog_bytes if mailbox_is_history */
-    uint64_t id_bytes; /* part of backlog_bytes */
+    size_t history_bytes;   /* backlog_bytes if mailbox_is_history */
+    uint64_t id_bytes;      /* part of backlog_bytes */
     unsigned state_percent; /* state_limit.percent */
 };
 

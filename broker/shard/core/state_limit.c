@@ -64,7 +64,8 @@ struct mailbox_refusal state_limit_refusal(const struct partition *p) {
     if (bytes >= publish_bytes(limit))
         return (struct mailbox_refusal){
             ERR_NO_MEMORY,
-            "the partition stores as many messages and ids as can be copied to another node: let the consumers "
+            "the partition stores as many messages and ids as can be copied to another node: let the "
+            "consumers "
             "catch up, retain less, shorten --dedup-window, or use a mailbox with more partitions",
             REASON_LARGE_STATE};
     if (bytes + size.in_flight_bytes > publish_bytes(limit) + limit->copy_bytes / SPARE_PART / 2)

@@ -32,7 +32,7 @@ struct declaration {
     uint64_t named;
     bool has_names;
     bool is_new; /* created from STORED_SAFE_DEFAULTS on: see take_safe_defaults in settings_in_force.c */
-    bool typed;                 /* the arguments are recorded */
+    bool typed;  /* the arguments are recorded */
     struct arguments arguments; /* declaration_decode does not check them */
     struct queue_choices said;  /* by the arguments */
     /* The arguments as release 0.3 has stored them: compact JSON. "": not known. */

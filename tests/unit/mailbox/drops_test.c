@@ -20,8 +20,8 @@ static void on_drop(const struct mailbox_drop *drop) {
     const struct drop_sample *s = &drop->sample;
     size_t at = strlen(reports);
     cr_assert(s->index || s->body || !s->known, "the sample's batch can be read");
-    snprintf(reports + at, sizeof reports - at, "%s %d (%d exhausted), offset %d%s%s\n",
-             causes[drop->cause], (int)drop->messages, (int)drop->exhausted, s->known ? (int)s->offset : -1,
+    snprintf(reports + at, sizeof reports - at, "%s %d (%d exhausted), offset %d%s%s\n", causes[drop->cause],
+             (int)drop->messages, (int)drop->exhausted, s->known ? (int)s->offset : -1,
              s->consumer.known ? " of " : "", s->consumer.client);
 }
 

@@ -61,8 +61,8 @@ static void expire_in(unsigned mailbox, uint64_t messages) {
 }
 
 static void exhaust(uint64_t messages) {
-    drop_events_add(
-        &jobs, &(struct mailbox_drop){.cause = DROPPED_EXHAUSTED, .messages = messages, .exhausted = messages});
+    drop_events_add(&jobs, &(struct mailbox_drop){
+                               .cause = DROPPED_EXHAUSTED, .messages = messages, .exhausted = messages});
 }
 
 static struct body *batch_with_id(const char *id) {
