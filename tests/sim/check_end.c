@@ -41,7 +41,7 @@ static bool subscription_delivered(struct sim *s, const struct box *b, uint64_t 
         bool delivered = check_history(l, k, offset)->delivered;
         if (!delivered && losses_given_up(l, offset))
             delivered = true;
-        if (check_is_for_another(l, t->name, offset))
+        if (check_is_for_another(l, t->name, offset) && !losses_given_up(l, offset))
             older_expected++;
         else if (offset < start)
             older_received += delivered;
