@@ -104,7 +104,7 @@ class Leaving(Case):
         for node in others:
             node.signal(signal.SIGSTOP)
         self.expect_close(connection)
-        self.assertIn(f'{EVENT} 10.', last.log())
+        until(lambda: f'{EVENT} 10.' in last.log(), 'the event')
         others[0].kill()  # the other one is no majority
         until(lambda: 'accepts AMQP connections again' in last.log(), 'the end of the refusal')
         last.pika()

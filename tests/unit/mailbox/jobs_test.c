@@ -177,7 +177,8 @@ Test(ids, the_table_knows_exactly_its_ids_while_it_grows_and_shrinks) {
             ids_add(&ids, numbered(end), (int64_t)end + 1);
             cr_assert(ids_memory(&ids) <= before + before / 50 + 2 * KIB, "the memory grows smoothly");
         }
-        const uint64_t forgotten[] = {0, 0, 0, 1, ids.count / 9, ids.count / 2, ids.count - ids.count / 40, ids.count};
+        const uint64_t forgotten[] = {
+            0, 0, 0, 1, ids.count / 9, ids.count / 2, ids.count - ids.count / 40, ids.count};
         uint64_t count = forgotten[dice / 700 % (step % 5 ? 5 : 8)];
         count = count < ids.count ? count : ids.count;
         ids_forget(&ids, count);
@@ -191,7 +192,8 @@ Test(ids, the_table_knows_exactly_its_ids_while_it_grows_and_shrinks) {
     ids_free(&ids);
 }
 
-STORY(ids, an_unused_partition_writes_its_defaults_only_with_its_first_message, WORLD(.level = RELEASE_LEVEL)) {
+STORY(ids, an_unused_partition_writes_its_defaults_only_with_its_first_message,
+      WORLD(.level = RELEASE_LEVEL)) {
     size_t entries = w->log_count;
     w->settings.drops_repeats = true;
     w->settings.ack_timeout = QUEUE_ACK_TIMEOUT_US;
