@@ -93,7 +93,7 @@ class MemoryWarnings(harness.Case):
         """Only n3 is small. A node with room shows its warning."""
         self.cluster = self.start(3, lambda node: SMALL if node.name == 'n3' else {'failure': SMALL['failure']})
         for i in range(4):
-            self.do(f'mailbox create ids{i} --dedup-window 24h', f'publish ids{i} x --id a --count 100000')
+            self.do(f'mailbox create ids{i} --dedup-window 24h', f'publish ids{i} x --id a --count 130000')
         texts = until(lambda: self.texts(self.cluster['n1'].json('cluster status')), 'a warning')
         self.assertEqual(len(texts), 1)
         self.assertIn('the backlog memory of node n3', texts[0])
