@@ -123,7 +123,7 @@ class Backlog(Tenants):
         for _ in range(19):  # so that few ids fill the share
             self.do('publish vh.b.q', input='x' * MIB)
         publisher = self.connect('a')
-        for i in range(10_000):
+        for i in range(20_000):
             publisher.publish('', 'q', body=b'', headers={'x-deduplication-header': str(i)})
         until(lambda: self.do('mailbox purge vh.a.q') and self.reason('vh.a.q') == 'vhost-full', 'the share')
         until(lambda: 'a purge removes no ids' in self.finding('vh.a.q')['advice'], 'the advice')
