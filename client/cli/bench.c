@@ -451,7 +451,7 @@ static int run(struct cli *cli, char **argv) {
         {"--publishers", ARG_NUMBER, &b.publishers, NULL, "1 to 256", 1, BENCH_THREADS_MAX},
         {"--consumers", ARG_NUMBER, &b.consumers, NULL, "1 to 256", 1, BENCH_THREADS_MAX},
         {"--verify", ARG_FLAG, &b.verify},
-        {"--accept-loss", ARG_FLAG, &accepts_loss},
+        {"--yes", ARG_FLAG, &accepts_loss},
     };
     enum { OWN = sizeof own / sizeof *own };
     struct arg args[OWN + SETTINGS_ARGS + 1] = {0};
@@ -495,7 +495,7 @@ static int run(struct cli *cli, char **argv) {
 const struct command command_bench = {
     "bench",
     "publish|consume|both NAME [--size N] [--count N] [--window N] [--rate N] [--publishers N]\n"
-    "         [--consumers N] [--verify] [--accept-loss] [options of 'mailbox create']",
+    "         [--consumers N] [--verify] [--yes] [options of 'mailbox create']",
     "measure throughput and latency\n"
     "Creates the mailbox if it is missing. Give it one of its own: it stops (exit 1) rather than\n"
     "consume or push out a message that no bench has published.\n"
@@ -511,6 +511,6 @@ const struct command command_bench = {
     "  --publishers N  number of publishers (default 1)\n"
     "  --consumers N   number of consumers (default 1)\n"
     "  --verify        fail (exit 1) if messages are lost or delivered twice\n"
-    "  --accept-loss   skip the checks: messages of other programs may be removed\n"
+    "  --yes           skip the checks: messages of other programs may be removed (also: --accept-loss)\n"
     "Ctrl-C stops publishing and prints the result so far.\n",
     run};

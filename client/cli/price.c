@@ -9,11 +9,7 @@
 #include "client/definitions/policy_limits.h"
 #include "client/json/declared.h"
 
-bool cli_may_ask(const struct cli *cli, bool yes) {
-    return !yes && !cli->json && isatty(STDIN_FILENO) && isatty(STDOUT_FILENO);
-}
-
-bool cli_ask(const char *question) {
+static bool ask(const char *question) {
     char answer[64];
     printf("%s [y/N] ", question);
     fflush(stdout);
@@ -77,9 +73,28 @@ void price_print(const struct price *p) {
     print_mailboxes(p, false);
 }
 
-bool price_agreed(const struct cli *cli, struct price *p, bool yes) {
-    while (cli_may_ask(cli, yes) && print_mailboxes(p, true)) {
-        if (!cli_ask("Go on, and lose these messages?"))
+/* For a script. Returns false if no mailbox loses messages. */
+static bool warn_of_losses(const struct cli *cli, const struct price *p) {
+    char note[DECLARED_NOTE_BYTES], text[PRICE_TEXT_BYTES];
+    json_t *price = price_json(p), *one;
+    bool loses = false;
+    size_t i;
+    json_array_foreach(json_object_get(price, "mailboxes"), i, one) {
+        if (!loses_messages(one))
+            continue;
+        cli_warn(cli, "mailbox %s%s: this %s", text_of(one, "mailbox"), note_of(one, note),
+                 price_text(one, false, text));
+        loses = true;
+    }
+    json_decref(price);
+    return loses;
+}
+
+bool price_agreed(const struct cli *cli, struct price *p) {
+    if (cli->json || !isatty(STDIN_FILENO) || !isatty(STDOUT_FILENO))
+        return !warn_of_losses(cli, p);
+    while (print_mailboxes(p, true)) {
+        if (!ask("Go on, and lose these messages?"))
             return false;
         if (!price_has_risen(p))
             break;
@@ -134,8 +149,8 @@ bool change_begin(struct cli *cli, const struct change *c, struct consent consen
         *code = cli_fail(cli, &error);
     else if (consent.dry_run)
         *code = print_dry_run(cli, *p);
-    else if (!price_agreed(cli, *p, consent.yes))
-        *code = cli_failed(cli, MR_EUNSAFE, "not confirmed; nothing was changed");
+    else if (!consent.yes && !price_agreed(cli, *p))
+        *code = cli_failed(cli, MR_EUNSAFE, PRICE_NOT_CONFIRMED "; nothing was changed");
     else
         return true;
     price_free(*p);

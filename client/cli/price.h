@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* Shows the price of a change, and asks a person before messages go. */
+/* Shows the price of a change, and lets no message go without consent. */
 #ifndef MAILROOM_CLI_PRICE_H
 #define MAILROOM_CLI_PRICE_H
 
@@ -17,14 +17,11 @@ enum { CONSENT_ARGS_COUNT = 2 };
 #define CONSENT_USAGE " [--dry-run] [--yes]"
 #define CONSENT_HELP                                                                                         \
     "  --dry-run            only print what would change, and how many stored messages would go\n"           \
-    "  --yes                do not ask before removing messages (a script is never asked)\n"
-
-/* True: stdin and stdout are terminals, without --json or --yes. */
-bool cli_may_ask(const struct cli *cli, bool yes);
-bool cli_ask(const char *question); /* true: yes */
+    "  --yes                remove messages without asking; a script needs it (also: --accept-loss)\n"
 
 void price_print(const struct price *p); /* as for a dry run */
-bool price_agreed(const struct cli *cli, struct price *p, bool yes);
+/* Without --yes. True: no message goes, or a person at a terminal has agreed. */
+bool price_agreed(const struct cli *cli, struct price *p);
 void price_report(const struct cli *cli, const struct price *p); /* the losses, to stderr */
 
 /* The steps of a command that makes one change. False from the first: the command ends with *code. */

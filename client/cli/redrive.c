@@ -37,7 +37,7 @@ static bool agreed(const mr_origin_list *list) {
 
 static const char *hint(const struct options *o, const mr_error *error) {
     if (error->code == MR_EUNSAFE)
-        return " (see --allow-drops)";
+        return " (--yes allows drops)";
     if (error->code == MR_EINVALID && !o->to && !o->unverified)
         return " (see --to and --unverified)";
     return "";
@@ -84,6 +84,7 @@ static int run(struct cli *cli, char **argv) {
                                {"--unverified", ARG_FLAG, &o.unverified},
                                {"--dry-run", ARG_FLAG, &o.dry_run},
                                {"--allow-drops", ARG_FLAG, &o.allow_drops},
+                               {"--yes", ARG_FLAG, &o.allow_drops},
                                {.kind = ARG_END}};
     const mr_origin_list *origins = NULL;
     struct positionals p;
@@ -109,7 +110,7 @@ static int run(struct cli *cli, char **argv) {
 }
 
 const struct command command_mailbox_redrive = {
-    "mailbox redrive", "NAME [--to MAILBOX | --unverified [--dry-run]] [--count N] [--allow-drops]",
+    "mailbox redrive", "NAME [--to MAILBOX | --unverified [--dry-run]] [--count N] [--yes]",
     "move dead letters back to the mailboxes and subscriptions in which they died\n"
     "Takes the messages that are ready now, and keeps their bodies, keys and headers. Each is\n"
     "removed only after its copy is stored. If the command is killed, some messages may be in both\n"
@@ -121,7 +122,7 @@ const struct command command_mailbox_redrive = {
     "                targets first; on a terminal, it asks before it moves anything\n"
     "  --dry-run     only list them\n"
     "  --count N     move at most N messages\n"
-    "  --allow-drops\n"
+    "  --yes         (also: --accept-loss, --allow-drops)\n"
     "                go on even if a target would drop messages. A target drops its oldest ones\n"
     "                when it is full and has drop-oldest, or at the size limit of its retention.\n"
     "                The moved ones are lost if they die there at once, and no mailbox keeps\n"

@@ -118,7 +118,7 @@ const struct command command_subscription_list = {"subscription list", "MAILBOX"
 const struct command command_subscription_delete = {
     "subscription delete", "MAILBOX NAME",
     "delete a subscription and its unsettled messages\n"
-    "Other subscriptions keep theirs. Without subscriptions and retention, publishes are refused.\n",
+    "Other subscriptions keep theirs. A mailbox without subscriptions and retention stores nothing.\n",
     delete};
 const struct command command_subscription_pause = {
     "subscription pause", "MAILBOX NAME",

@@ -193,7 +193,7 @@ int definitions_apply(mr_client *client, struct document *d, const struct defini
     bool would_write = is_good(&a) && !options->dry_run && json_array_size(result->changes);
     if (would_write && options->agrees && !options->agrees(options->arg, result->price)) {
         d->place[0] = 0;
-        a.error = (mr_error){.code = MR_EUNSAFE, .text = "not confirmed"};
+        a.error = (mr_error){.code = MR_EUNSAFE, .text = PRICE_NOT_CONFIRMED};
     }
     result->began = a.writes = would_write && is_good(&a);
     if (a.writes)

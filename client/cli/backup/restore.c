@@ -107,22 +107,19 @@ static bool may_store(struct restore *r, const char *name, int64_t rest_ms, mr_e
     }
     if (is_safe || error->code)
         return is_safe;
-    if (!r->accepts_loss && r->guard.remedy) {
+    if (!r->yes && r->guard.remedy) {
         mailbox_failed(r, name, MR_EUNSAFE, "left out: %s; %s", r->guard.obstacle, r->guard.remedy);
         return false;
     }
-    if (!r->accepts_loss) {
+    if (!r->yes) {
         mailbox_failed(r, name, MR_EUNSAFE,
-                       "left out: %s; change that and restore it with --mailbox %s, or add --accept-loss",
+                       "left out: %s; change that and restore it with --mailbox %s, or add --yes",
                        r->guard.obstacle, name);
         return false;
     }
     progress_end(&r->progress);
     cli_warn(r->cli, "mailbox %s: %s", name, r->guard.obstacle);
-    if (r->dry_run || !cli_may_ask(r->cli, r->yes) || cli_ask("Restore it all the same?"))
-        return true;
-    mailbox_failed(r, name, MR_EUNSAFE, "left out: not confirmed");
-    return false;
+    return true;
 }
 
 static bool store_line(void *restore, const struct record *line) {
@@ -170,13 +167,13 @@ static void restore_mailbox(struct restore *r, struct target *t, int64_t rest_ms
 static void restore_stream(struct restore *r, struct target *t) {
     struct stream_restore s = {&t->saved, r->folder.id, json_object_size(r->only), r->dry_run, &r->progress};
     mr_error error = {0};
-    bool left_out = t->lacks_policy && !r->accepts_loss;
+    bool left_out = t->lacks_policy && !r->yes;
     s.dry_run |= left_out;
     stream_restore(&s, t->retain_us, &error);
     if (left_out && s.stored) {
         mailbox_failed(r, t->saved.name, MR_EUNSAFE,
                        "left out: at the backup, a policy gave it a longer retention; set that policy and "
-                       "run it again, or add --accept-loss");
+                       "run it again, or add --yes");
         s.stored = 0;
     }
     t->stored = error.code ? 0 : s.stored;
@@ -192,13 +189,13 @@ static void check_losses(struct restore *r, struct target *t) {
     char text[COUNTED_BYTES];
     mr_error error = {0};
     bool may_have_lost = t->drops_oldest || (t->ttl_ms && now_ms() - t->began_ms >= t->ttl_ms);
-    if (!t->stored || !may_have_lost || r->dry_run || r->accepts_loss)
+    if (!t->stored || !may_have_lost || r->dry_run || r->yes)
         return;
     const mr_mailbox_info *live = show(r, &t->saved, &error);
     if (count_lost(live) > t->lost_before)
         mailbox_failed(r, t->saved.name, MR_EUNSAFE,
                        "a limit or time to live dropped %s during the restore; run it again, "
-                       "or allow that with --accept-loss",
+                       "or allow that with --yes",
                        counted((int64_t)(count_lost(live) - t->lost_before), "message", text));
     note_error(r, t, &error);
     mr_info_free(live);
@@ -494,7 +491,6 @@ static int run_restore(struct cli *cli, char **argv) {
                         .progress = {"read", isatty(STDERR_FILENO) ? PROGRESS_TERMINAL : PROGRESS_LINES}};
     const struct arg args[] = {
         {"--mailbox", ARG_CUSTOM, r.typed, .expected = "the name of a mailbox", .parse_custom = add_name},
-        {"--accept-loss", ARG_FLAG, &r.accepts_loss},
         {"--again", ARG_FLAG, &r.again},
         {"--skip-damaged", ARG_FLAG, &r.skips_damage},
         CONSENT_ARGS(r),
@@ -529,7 +525,7 @@ static int run_restore(struct cli *cli, char **argv) {
 }
 
 const struct command command_restore = {
-    "restore", "DIR [--mailbox NAME]... [--accept-loss] [--again] [--skip-damaged]" CONSENT_USAGE,
+    "restore", "DIR [--mailbox NAME]... [--again] [--skip-damaged]" CONSENT_USAGE,
     "bring back the definitions, users and messages of a backup\n"
     "Subscriptions do not get what they had settled. Can be repeated after an interruption, and stores\n"
     "nothing twice. A mailbox that has existed since the backup keeps its own messages. Definitions and\n"
@@ -537,9 +533,8 @@ const struct command command_restore = {
     "A stream keeps its offsets and times, and is left out if it has had other messages.\n"
     "With --vhost, only that virtual host is restored, without users.\n"
     "  --mailbox NAME  only this mailbox and its bindings, also if it still exists; may be repeated\n"
-    "  --accept-loss   restore even if a limit or time to live then removes messages\n"
     "  --again         also bring back messages that consumers have processed since the backup\n"
     "  --skip-damaged  go on after damaged or missing lines, and use edited definitions\n"
     "  --dry-run       change nothing, but check all files, and print what would change\n"
-    "  --yes           with --accept-loss: do not ask (a script is never asked)\n",
+    "  --yes           restore even if that removes messages (also: --accept-loss)\n",
     run_restore};

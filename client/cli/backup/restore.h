@@ -24,7 +24,7 @@ struct restore {
     struct folder folder; /* has the error that ends the restore */
     json_t *index;
     json_t *typed, *only; /* the mailboxes that were asked for, as keys; their stored names. Empty: all */
-    bool dry_run, yes, accepts_loss, again, skips_damage;
+    bool dry_run, yes, again, skips_damage;
     struct progress progress;
     struct definitions_result definitions;
     json_t *conflicts, *revived;  /* see struct restoring */

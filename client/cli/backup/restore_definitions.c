@@ -35,7 +35,7 @@ static void leave_out_taken(struct restore *r, struct document *d) {
 
 /* left_out: gets the limits of virtual hosts that stay as they are. */
 static void narrow(struct restore *r, struct document *d, json_t *only, json_t *left_out) {
-    const struct host_fit fit = {json_object_get(r->index, "mailboxes"), !r->accepts_loss, left_out,
+    const struct host_fit fit = {json_object_get(r->index, "mailboxes"), !r->yes, left_out,
                                  r->crowded};
     if (json_object_size(r->typed) && !r->round)
         find_chosen(r, d);
@@ -136,9 +136,9 @@ int restore_definitions(struct restore *r, json_t *only, struct definitions_resu
     if (r->folder.error.code)
         code = cli_fail(r->cli, &r->folder.error);
     const struct apply_mode mode = {.dry_run = r->dry_run,
-                                    .yes = r->yes,
+                                    .yes = true, /* `keeps` guards the messages */
                                     .restoring = &(struct restoring){too_tight, r, r->conflicts, r->revived},
-                                    .keeps = r->accepts_loss ? PRICE_ANY : PRICE_KEEPS_LIVES,
+                                    .keeps = r->yes ? PRICE_ANY : PRICE_KEEPS_LIVES,
                                     .result = result};
     if (code == EXIT_DONE)
         code = definitions_apply_and_print(r->cli, &d, &mode);
@@ -150,7 +150,7 @@ int restore_definitions(struct restore *r, json_t *only, struct definitions_resu
     if (code == EXIT_DONE && result->began)
         name_altered(r, result);
     if (json_array_size(result->left_out))
-        cli_warn(r->cli, "--accept-loss also restores the definitions that remove messages or limit a host");
+        cli_warn(r->cli, "--yes also restores the definitions that remove messages or limit a host");
     if (code == EXIT_DONE && !r->dry_run)
         note_expiring(r, &d, result->price);
     if (code == EXIT_DONE && r->dry_run)

@@ -448,7 +448,7 @@ static bool judge_scope(const struct check *c) {
                source->settings.dead_letter_exchange);
     else
         return false;
-    g->remedy = "create that, or restore without --mailbox, or add --accept-loss";
+    g->remedy = "create that, or restore without --mailbox, or add --yes";
     return true;
 }
 
@@ -464,7 +464,7 @@ static void judge_expiry(const struct check *c) {
                c->lost.first.mailbox->name);
         if (!ttl_ms || ttl_ms > c->rest_ms)
             g->remedy = "that ttl is the publisher's, so name the mailbox with --mailbox and add "
-                        "--accept-loss, which restores all other messages too";
+                        "--yes, which restores all other messages too";
     } else if (c->unknown.messages) {
         snprintf(g->warning, sizeof g->warning, "%s will expire soon, and may be lost: %s %s",
                  counted((int64_t)c->unknown.messages, "message", text), end_text(c->unknown.first.cause),
@@ -486,7 +486,7 @@ static void judge_retention(const struct check *c, uint64_t messages) {
     }
     refuse(g, "it would not keep %s, because it has neither retention nor a subscription that needs them",
            text);
-    g->remedy = "give it --retain or a subscription, and restore it with --mailbox, or add --accept-loss";
+    g->remedy = "give it --retain or a subscription, and restore it with --mailbox, or add --yes";
 }
 
 /* The size of the file stands for the bytes of its messages. */
