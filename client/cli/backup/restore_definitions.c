@@ -2,6 +2,8 @@
 /* The first step of a restore: applies the definitions of the backup. */
 #include <string.h>
 
+#include "base/lineage.h"
+#include "client/cli/backup/copy.h"
 #include "client/cli/backup/restore.h"
 #include "client/cli/backup/scope.h"
 #include "client/cli/backup/stream.h"
@@ -116,6 +118,18 @@ static bool too_tight(void *restore, const char *name, const struct mailbox_sett
     return json_is_true(json_object_get(entry, "too_tight"));
 }
 
+/* A recovered cluster has kept its users, so it counts as the backup's own. */
+static bool is_own_cluster(const struct restore *r) {
+    uint64_t saved = saved_of(r, NULL, NULL).cluster;
+    return saved && lineage_is_shared(backup_cluster_id(r->cli->client), saved);
+}
+
+static void name_kept_users(const struct restore *r, json_t *texts, const char *path) {
+    warn_of_each(r, "left out: ", texts);
+    if (json_array_size(texts))
+        cli_warn(r->cli, "to bring a user back, give its entry in %s to 'mailroom definitions apply'", path);
+}
+
 int restore_definitions(struct restore *r, json_t *only, struct definitions_result *result) {
     char path[PATH_MAX];
     struct document d = {.file = folder_path(&r->folder, FOLDER_DEFINITIONS, path)};
@@ -135,9 +149,15 @@ int restore_definitions(struct restore *r, json_t *only, struct definitions_resu
         narrow(r, &d, only, limits);
     if (r->folder.error.code)
         code = cli_fail(r->cli, &r->folder.error);
+    const struct restoring restoring = {.too_tight = too_tight,
+                                        .arg = r,
+                                        .conflicts = r->conflicts,
+                                        .revived = r->revived,
+                                        .creates_users = !is_own_cluster(r),
+                                        .kept_users = json_array()};
     const struct apply_mode mode = {.dry_run = r->dry_run,
                                     .yes = true, /* `keeps` guards the messages */
-                                    .restoring = &(struct restoring){too_tight, r, r->conflicts, r->revived},
+                                    .restoring = &restoring,
                                     .keeps = r->yes ? PRICE_ANY : PRICE_KEEPS_LIVES,
                                     .result = result};
     if (code == EXIT_DONE)
@@ -151,6 +171,11 @@ int restore_definitions(struct restore *r, json_t *only, struct definitions_resu
         name_altered(r, result);
     if (json_array_size(result->left_out))
         cli_warn(r->cli, "--yes also restores the definitions that remove messages or limit a host");
+    if (code == EXIT_DONE) {
+        name_kept_users(r, restoring.kept_users, path);
+        json_array_extend(result->left_out, restoring.kept_users);
+    }
+    json_decref(restoring.kept_users);
     if (code == EXIT_DONE && !r->dry_run)
         note_expiring(r, &d, result->price);
     if (code == EXIT_DONE && r->dry_run)
