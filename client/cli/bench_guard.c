@@ -20,8 +20,8 @@ static bool stop(struct bench_guard *g, int code, const char *cause, const char 
     if (atomic_exchange(&g->stopped, true))
         return false;
     g->error.code = code;
-    snprintf(g->error.text, sizeof g->error.text, "%.90s%.110s; use another mailbox, or add --yes",
-             cause, detail);
+    snprintf(g->error.text, sizeof g->error.text,
+             "%.90s%.105s; use another mailbox, or add --yes (--accept-loss)", cause, detail);
     return false;
 }
 

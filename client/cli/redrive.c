@@ -37,7 +37,7 @@ static bool agreed(const mr_origin_list *list) {
 
 static const char *hint(const struct options *o, const mr_error *error) {
     if (error->code == MR_EUNSAFE)
-        return " (--yes allows drops)";
+        return " (see --allow-drops, or --yes)";
     if (error->code == MR_EINVALID && !o->to && !o->unverified)
         return " (see --to and --unverified)";
     return "";

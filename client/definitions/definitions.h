@@ -16,8 +16,8 @@ struct restoring {
     /* True: `keeps` leaves out these settings, which have no room for the restored messages. */
     bool (*too_tight)(void *arg, const char *mailbox, const struct mailbox_settings *settings);
     void *arg;
-    json_t *conflicts; /* gets as keys the mailboxes that exist with other fixed settings */
-    json_t *revived;   /* gets, by existing mailbox, a list of the subscriptions that it lacked */
+    json_t *conflicts;  /* gets as keys the mailboxes that exist with other fixed settings */
+    json_t *revived;    /* gets, by existing mailbox, a list of the subscriptions that it lacked */
     bool creates_users; /* a user that exists is never changed */
     json_t *kept_users; /* gets a text for each user that is not restored */
 };

@@ -70,7 +70,7 @@ mr_publication record_publication(const mr_peeked *m) {
                             .deaths_count = m->deaths_count};
 }
 
-json_t *record_write(const mr_peeked *m, bool with_settled) {
+json_t *record_write(const mr_peeked *m, bool checks_place) {
     const mr_publication p = record_publication(m);
     json_t *record = json_peeked(NULL, m), *headers = json_array();
     for (size_t i = 0; i < m->headers_count; i++) {
@@ -83,14 +83,13 @@ json_t *record_write(const mr_peeked *m, bool with_settled) {
     json_object_del(record, "body_size");
     json_object_del(record, "attempt");
     json_object_del(record, "state");
-    if (with_settled)
+    if (checks_place)
         json_object_set_new(record, "state", json_integer(place_checksum(record)));
-    size_t settled_count = with_settled ? m->settled_count : 0;
-    if (settled_count)
+    if (m->settled_count)
         json_object_set_new(record, "settled", json_array());
-    for (size_t i = 0; i < settled_count; i++)
+    for (size_t i = 0; i < m->settled_count; i++)
         json_array_append_new(json_object_get(record, "settled"), json_name(m->settled[i]));
-    json_object_set_new(record, "crc", json_integer(checksum(&p, m->settled, settled_count)));
+    json_object_set_new(record, "crc", json_integer(checksum(&p, m->settled, m->settled_count)));
     return record;
 }
 

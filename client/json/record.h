@@ -14,8 +14,8 @@ enum { RECORD_DEATHS_MAX = 64, RECORD_SETTLED_MAX = 256 };
 
 /* The result points into the message. */
 mr_publication record_publication(const mr_peeked *message);
-/* with_settled: for a backup; also the subscriptions that have settled it, and a checksum of its place. */
-json_t *record_write(const mr_peeked *message, bool with_settled);
+/* checks_place: for a backup; adds a checksum of the partition, offset and time. */
+json_t *record_write(const mr_peeked *message, bool checks_place);
 
 struct record {
     mr_publication message; /* points into the JSON object and into this struct */

@@ -1,22 +1,32 @@
 // SPDX-License-Identifier: Apache-2.0
 /* mailbox import. */
+#include <errno.h>
+#include <fcntl.h>
 #include <inttypes.h>
 #include <pthread.h>
+#include <sodium.h>
 #include <stdlib.h>
+#include <string.h>
 #include <unistd.h>
 
 #include "base/xalloc.h"
-#include "client/cli/backup/lines.h"
-#include "client/lib/admin/admin.h"
+#include "batch.h"
+#include "client/cli/backup/restore_guard.h"
 
 #define IMPORT_WINDOW_BYTES (2 * MIB)
+
+enum { IMPORT_MS = 1000 }; /* a message that dies within this time is lost to the import */
 
 struct importer {
     struct cli *cli;
     const char *mailbox;
-    bool skips_known;
-    bool drops_oldest;
-    uint64_t removed_before; /* see removed_from */
+    bool skips_known, yes;
+    struct mailbox_settings settings; /* in force */
+    const mr_subscription_list *subscriptions;
+    uint64_t turn;          /* counts the messages that may go to any partition */
+    uint64_t finished;      /* lines that are left out, because all subscriptions had settled them */
+    mr_restore *settled;    /* takes the current run of settled lines; NULL: there is none */
+    uint64_t run, run_line; /* the number of lines in that run, and its first line */
     struct reader reader;
     struct progress progress;
     pthread_mutex_t lock; /* for the rest, which the callbacks change */
@@ -56,30 +66,118 @@ static void on_published(void *ctx, const mr_receipt *receipt, const mr_error *e
     free(sent);
 }
 
+/* ---- one line ---- */
+
+static bool has_subscription(const struct importer *im, const char *name) {
+    for (size_t i = 0; i < im->subscriptions->count; i++)
+        if (strcmp(im->subscriptions->subscriptions[i]->name, name) == 0)
+            return true;
+    return false;
+}
+
+/* Gives the line the subscriptions and the partition that it will have in this mailbox. The library
+ * chooses a partition alike. Returns false if the mailbox has no use for the line. */
+static bool fit_line(struct importer *im, struct record *line) {
+    mr_publication *m = &line->message;
+    size_t count = 0;
+    for (size_t i = 0; i < line->settled_count; i++)
+        if (has_subscription(im, line->settled[i]))
+            line->settled[count++] = line->settled[i];
+    line->settled_count = count;
+    if (count) /* whatever this machine's clock says */
+        m->at_us = 0;
+    if (count && count == im->subscriptions->count && !settings_retain(&im->settings))
+        return false;
+    uint64_t choice;
+    if (im->settings.route == ROUTE_KEY && m->key_size)
+        choice = batch_key_hash(m->key, m->key_size);
+    else if (m->id && m->id[0])
+        choice = batch_key_hash(m->id, strlen(m->id));
+    else
+        choice = im->turn++;
+    line->partition = (uint32_t)(choice % im->settings.partitions);
+    return true;
+}
+
+static void publish_line(struct importer *im, const struct record *line) {
+    struct sent *sent = xmalloc(sizeof *sent);
+    mr_error error;
+    *sent = (struct sent){im, im->reader.input.line};
+    if (mr_publish_async(im->cli->client, im->mailbox, &line->message, MR_TIMEOUT_DEFAULT, 0, on_published,
+                         sent, &error) != MR_OK)
+        on_published(sent, NULL, &error);
+}
+
+/* Waits until the run of settled lines is stored. */
+static void end_run(struct importer *im) {
+    mr_error error;
+    if (!im->settled)
+        return;
+    if (mr_restore_close(im->settled, NULL, &error) == MR_OK)
+        im->stored += im->run;
+    else if (error.code == MR_EDENIED)
+        fail_at(im, im->run_line, error.code,
+                "only an administrator can import settled messages; export with --subscription instead");
+    else
+        fail_at(im, im->run_line, error.code, error.text);
+    im->settled = NULL;
+}
+
+/* Only a restore can store a message as settled. It waits for the earlier lines, to keep the order. */
+static void restore_line(struct importer *im, const struct record *line) {
+    uint8_t id[MR_BACKUP_ID_BYTES];
+    mr_error error;
+    if (!im->settled) {
+        cli_await_receipts(im->cli);
+        randombytes_buf(id, sizeof id);
+        im->run = 0;
+        im->run_line = im->reader.input.line;
+        if (!im->failed_line &&
+            mr_restore_open(im->cli->client, im->mailbox, id, MR_TIMEOUT_DEFAULT, &im->settled, &error))
+            fail_at(im, im->run_line, error.code, error.text);
+    }
+    im->run++;
+    if (im->settled && mr_restore_add(im->settled, line->partition, &line->message, line->settled,
+                                      line->settled_count, NULL))
+        end_run(im);
+}
+
+static void import_line(struct importer *im, struct record *line) {
+    if (!fit_line(im, line)) {
+        im->finished++;
+    } else if (line->settled_count) {
+        restore_line(im, line);
+    } else {
+        end_run(im);
+        if (!im->failed_line)
+            publish_line(im, line);
+    }
+}
+
+/* ---- all lines ---- */
+
 static void import_lines(struct importer *im) {
     struct reader *in = &im->reader;
     size_t limit = cli_message_limit(im->cli);
     bool warned = false;
-    mr_error error;
     while (!im->failed_line && reader_next(in, limit)) {
-        struct sent *sent = xmalloc(sizeof *sent);
-        *sent = (struct sent){im, in->input.line};
         if (in->record.unknown && !warned)
-            cli_warn(im->cli, "line %" PRIu64 ": the field \"%.60s\" is unknown and is ignored", sent->line,
-                     in->record.unknown);
+            cli_warn(im->cli, "line %" PRIu64 ": the field \"%.60s\" is unknown and is ignored",
+                     in->input.line, in->record.unknown);
         warned = warned || in->record.unknown;
-        if (mr_publish_async(im->cli->client, im->mailbox, &in->record.message, MR_TIMEOUT_DEFAULT, 0,
-                             on_published, sent, &error) != MR_OK)
-            on_published(sent, NULL, &error);
+        import_line(im, &in->record);
         im->progress.messages++;
         im->progress.bytes += in->record.message.payload_size;
         progress_show(&im->progress);
     }
+    end_run(im);
     if (in->error.code)
         fail_at(im, in->input.line, in->error.code, in->error.text);
 }
 
 static int import_report(const struct importer *im) {
+    if (im->finished)
+        cli_warn(im->cli, "left out %" PRIu64 " settled messages, for lack of retention", im->finished);
     if (im->duplicates)
         cli_warn(im->cli, "%" PRIu64 " messages were left out, because the mailbox knows their ids",
                  im->duplicates);
@@ -102,68 +200,84 @@ static int import_report(const struct importer *im) {
     return exit_code_of(im->error.code);
 }
 
-/* Grows when a limit pushes messages out, with or without a dead-letter target. */
-static uint64_t removed_from(const mr_mailbox_info *mailbox) {
-    uint64_t removed = 0;
-    for (size_t i = 0; i < mailbox->partitions_count; i++) {
-        const struct partition_status *p = internal_partition(mailbox, i);
-        for (size_t k = 0; k < p->subscriptions_count; k++)
-            removed += p->subscriptions[k]->dropped + p->subscriptions[k]->dying + p->subscriptions[k]->dead;
+/* ---- the guard ---- */
+
+/* Returns where the input begins, or -1 with errno. A pipe is copied into a nameless file first. */
+static off_t make_seekable(int *fd) {
+    char bytes[INPUT_BUFFER_BYTES], path[PATH_MAX];
+    off_t start = lseek(*fd, 0, SEEK_CUR);
+    if (start >= 0)
+        return start;
+    snprintf(path, sizeof path, "%s/mailroom-XXXXXX", getenv("TMPDIR") ? getenv("TMPDIR") : "/var/tmp");
+    int copy = mkostemp(path, O_CLOEXEC);
+    if (copy < 0)
+        return -1;
+    unlink(path);
+    ssize_t size;
+    errno = ENOSPC; /* for a short write */
+    while ((size = read(*fd, bytes, sizeof bytes)) > 0 && write(copy, bytes, (size_t)size) == size) {
     }
-    return removed;
+    *fd = copy;
+    return size ? -1 : lseek(copy, 0, SEEK_SET);
 }
 
-/* Some mailboxes remove their surplus only after the receipt. Messages that consumers hold may be no surplus.
- */
-static bool has_surplus(const struct partition_status *p, const struct mailbox_settings *s) {
-    for (size_t k = 0; k < p->subscriptions_count; k++)
-        if (p->subscriptions[k]->consumer_count)
-            return false;
-    if (s->max_messages && p->messages > limit_share(s, p->partition, s->max_messages))
-        return true;
-    return s->max_bytes && p->bytes - p->uncounted_bytes > limit_share(s, p->partition, s->max_bytes);
-}
-
-/* With drop-oldest, every publish succeeds, so the receipts do not show that the messages did not fit. */
-static void warn_of_drops(const struct importer *im) {
-    const mr_mailbox_info *mailbox;
-    if (mr_mailbox_show(im->cli->client, im->mailbox, MR_TIMEOUT_DEFAULT, &mailbox, NULL) != MR_OK) {
-        cli_warn(im->cli, "could not check whether drop-oldest has removed messages. Keep the file");
+/* Visits the lines that the import will store, which ends at a damaged one too. */
+static void read_ahead(void *importer, saved_visit visit, void *ctx, mr_error *error) {
+    struct importer *im = importer;
+    size_t limit = cli_message_limit(im->cli);
+    off_t start = make_seekable(&im->reader.input.fd);
+    if (start < 0) {
+        error->code = MR_EIO;
+        snprintf(error->text, sizeof error->text, "cannot copy the input to check it: %s; use --file",
+                 strerror(errno));
         return;
     }
-    const struct mailbox_settings settings = internal_in_force(mailbox->declared);
-    bool removes = removed_from(mailbox) > im->removed_before;
-    for (size_t i = 0; i < mailbox->partitions_count; i++)
-        removes |= has_surplus(internal_partition(mailbox, i), &settings);
-    if (removes)
-        cli_warn(im->cli,
-                 "mailbox '%s' has drop-oldest, and has removed messages during the import. Keep the file. "
-                 "A limit is divided among the partitions, so one can be full before the mailbox is",
-                 im->mailbox);
-    mr_info_free(mailbox);
+    struct reader *in = memcpy(xmalloc(sizeof *in), &im->reader, sizeof *in);
+    while (reader_next(in, limit) && (!fit_line(im, &in->record) || visit(ctx, &in->record))) {
+    }
+    lseek(in->input.fd, start, SEEK_SET);
+    in->input.fd = -1; /* stays open for the import */
+    reader_close(in);
+    free(in);
+}
+
+static int guard_import(struct importer *im, const mr_mailbox_info *live) {
+    mr_client *client = im->cli->client;
+    struct restore_guard g = {
+        .imports = true, .view = {client, MR_TIMEOUT_DEFAULT}, .price = price_new(client)};
+    const struct incoming in = {.mailbox = live->name, .live = live, .read = read_ahead, .source = im};
+    mr_error error = {0};
+    int code = EXIT_DONE;
+    if (!restore_guard_check(&g, &in, IMPORT_MS, &error))
+        code = error.code ? cli_fail(im->cli, &error)
+                          : cli_failed(im->cli, MR_EUNSAFE,
+                                       "nothing was imported: %.180s; change that, or add --yes", g.obstacle);
+    else if (g.warning[0])
+        cli_warn(im->cli, "%s", g.warning);
+    restore_guard_free(&g);
+    price_free(g.price);
+    return code;
 }
 
 static int check_mailbox(struct importer *im) {
     const mr_mailbox_info *mailbox;
     mr_error error;
-    if (mr_mailbox_show(im->cli->client, im->mailbox, MR_TIMEOUT_DEFAULT, &mailbox, &error) != MR_OK)
+    if (mr_subscriptions(im->cli->client, im->mailbox, MR_TIMEOUT_DEFAULT, &im->subscriptions, &error) ||
+        mr_mailbox_show(im->cli->client, im->mailbox, MR_TIMEOUT_DEFAULT, &mailbox, &error))
         return cli_fail(im->cli, &error);
-    const struct mailbox_settings settings = internal_in_force(mailbox->declared);
+    im->settings = internal_in_force(mailbox->declared);
     if (im->skips_known && !mailbox->settings->dedup_window_ms)
         cli_warn(im->cli, "mailbox '%s' has no --dedup-window, so it knows %s", im->mailbox,
-                 settings.drops_repeats ? "only exact repeats of the last 2m" : "no ids");
-    im->drops_oldest = settings_drop_oldest(&settings);
-    im->removed_before = removed_from(mailbox);
+                 im->settings.drops_repeats ? "only exact repeats of the last 2m" : "no ids");
+    int code = im->yes ? EXIT_DONE : guard_import(im, mailbox);
     mr_info_free(mailbox);
-    return EXIT_DONE;
+    return code;
 }
 
 static int import_all(struct importer *im) {
     import_lines(im);
     cli_await_receipts(im->cli);
     progress_end(&im->progress);
-    if (im->drops_oldest && im->stored)
-        warn_of_drops(im);
     return import_report(im);
 }
 
@@ -176,6 +290,7 @@ static int run_import(struct cli *cli, char **argv) {
                                {"--skip", ARG_NUMBER, &im.reader.skip},
                                {"--edited", ARG_FLAG, &im.reader.edited},
                                {"--skip-known-ids", ARG_FLAG, &im.skips_known},
+                               {"--yes", ARG_FLAG, &im.yes},
                                {.kind = ARG_END}};
     struct positionals p;
     int code = args_parse(cli, args, argv, &p);
@@ -197,17 +312,20 @@ static int run_import(struct cli *cli, char **argv) {
     if (code == EXIT_DONE)
         code = import_all(&im);
     reader_close(&im.reader);
+    mr_info_free(im.subscriptions);
     return code;
 }
 
 const struct command command_mailbox_import = {
-    "mailbox import", "NAME [F | --file F] [--skip N] [--edited] [--skip-known-ids]",
+    "mailbox import", "NAME [F | --file F] [--skip N] [--edited] [--skip-known-ids] [--yes]",
     "publish the messages of an export\n"
     "Restores bodies, keys, headers and attributes into a mailbox that exists. At a damaged or\n"
     "missing line it stops, and prints the line's number and how many messages were stored.\n"
     "Messages get new offsets and times; only 'mailroom restore' keeps those of a stream.\n"
+    "Subscriptions do not get what they had settled. If messages would be lost, it stores nothing.\n"
     "  --file F          read this file instead of standard input\n"
     "  --skip N          leave out the first N lines, to continue after an error\n"
     "  --edited          accept a file in which lines were changed or removed\n"
-    "  --skip-known-ids  leave out messages whose id is in the mailbox's dedup window\n",
+    "  --skip-known-ids  leave out messages whose id is in the mailbox's dedup window\n"
+    "  --yes             import even if that removes messages (also: --accept-loss)\n",
     run_import};

@@ -54,7 +54,7 @@ static void write_held(struct writer *w) {
 
 bool writer_add(struct writer *w, const mr_peeked *message) {
     write_held(w);
-    w->held = record_write(message, w->with_settled);
+    w->held = record_write(message, w->checks_place);
     json_object_set_new(w->held, "n", json_integer((json_int_t)++w->count));
     w->progress->messages++;
     w->progress->bytes += message->payload_shown;

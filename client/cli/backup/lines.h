@@ -33,7 +33,7 @@ const char *counted(int64_t count, const char *noun, char out[COUNTED_BYTES]);
 
 struct writer { /* one export; set the first three */
     FILE *to;
-    bool with_settled;
+    bool checks_place;
     struct progress *progress;
     uint64_t count;
     json_t *held; /* a line, until it is known whether it is the last one */

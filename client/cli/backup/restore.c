@@ -98,9 +98,15 @@ static uint64_t count_lost(const mr_mailbox_info *live) {
     return sum;
 }
 
+static void read_missing(void *missing, saved_visit visit, void *ctx, mr_error *error) {
+    missing_read(missing, visit, ctx, error);
+}
+
 /* True: the messages are to be stored. */
 static bool may_store(struct restore *r, const char *name, int64_t rest_ms, mr_error *error) {
-    bool is_safe = restore_guard_check(&r->guard, &r->missing, rest_ms, error);
+    struct missing *m = &r->missing;
+    const struct incoming in = {name, m->live, m->saved->ttl_ms, m->saved->settled_most, read_missing, m};
+    bool is_safe = restore_guard_check(&r->guard, &in, rest_ms, error);
     if (is_safe && r->guard.warning[0]) {
         progress_end(&r->progress);
         cli_warn(r->cli, "mailbox %s: %s", name, r->guard.warning);
@@ -112,9 +118,10 @@ static bool may_store(struct restore *r, const char *name, int64_t rest_ms, mr_e
         return false;
     }
     if (!r->yes) {
-        mailbox_failed(r, name, MR_EUNSAFE,
-                       "left out: %s; change that and restore it with --mailbox %s, or add --yes",
-                       r->guard.obstacle, name);
+        mailbox_failed(
+            r, name, MR_EUNSAFE,
+            "left out: %s; change that and restore it with --mailbox %s, or add --yes (--accept-loss)",
+            r->guard.obstacle, name);
         return false;
     }
     progress_end(&r->progress);
@@ -173,7 +180,7 @@ static void restore_stream(struct restore *r, struct target *t) {
     if (left_out && s.stored) {
         mailbox_failed(r, t->saved.name, MR_EUNSAFE,
                        "left out: at the backup, a policy gave it a longer retention; set that policy and "
-                       "run it again, or add --yes");
+                       "run it again, or add --yes (--accept-loss)");
         s.stored = 0;
     }
     t->stored = error.code ? 0 : s.stored;
@@ -195,7 +202,7 @@ static void check_losses(struct restore *r, struct target *t) {
     if (count_lost(live) > t->lost_before)
         mailbox_failed(r, t->saved.name, MR_EUNSAFE,
                        "a limit or time to live dropped %s during the restore; run it again, "
-                       "or allow that with --yes",
+                       "or allow that with --yes (--accept-loss)",
                        counted((int64_t)(count_lost(live) - t->lost_before), "message", text));
     note_error(r, t, &error);
     mr_info_free(live);
@@ -533,7 +540,8 @@ const struct command command_restore = {
     "A stream keeps its offsets and times, and is left out if it has had other messages.\n"
     "No user is changed, and users are created only in another cluster than the backup's own.\n"
     "With --vhost, only that virtual host is restored, without users.\n"
-    "  --mailbox NAME  only this mailbox and its bindings, also if it still exists; may be repeated\n"
+    "  --mailbox NAME  only this mailbox, also if it still exists, with its bindings and a lost aside;\n"
+    "                  may be repeated\n"
     "  --again         also bring back messages that consumers have processed since the backup\n"
     "  --skip-damaged  go on after damaged or missing lines, and use edited definitions\n"
     "  --dry-run       change nothing, but check all files, and print what would change\n"

@@ -53,6 +53,7 @@ struct check {
     mr_error *error;
     struct mailbox_usage *source;
     struct amount followed;   /* the messages that the forecast is following */
+    uint64_t messages;        /* all that have been read */
     uint64_t unwanted;        /* messages that neither a subscription nor retention takes */
     struct finding lost;      /* during the restore */
     struct finding lost_soon; /* also just after it */
@@ -151,18 +152,30 @@ static struct mailbox_usage *usage_of(struct check *c, const char *address) {
     return shown->note;
 }
 
+/* Takes a leader's counts in place of the messages. */
+static void estimate_live(struct mailbox_usage *t, const struct partition_status *p, struct load *out) {
+    uint64_t stored = t->mailbox.settings.durability == DURABILITY_NONE ? p->memory_bytes : p->disk_bytes;
+    uint64_t others = stored - MIN(stored, p->bytes);
+    out->waiting = (struct amount){p->messages, p->bytes - p->uncounted_bytes, p->bytes};
+    out->later = p->scheduled ? (struct amount){p->scheduled, others, others} : (struct amount){0};
+    out->retained.bytes = p->retained ? others : 0;
+    t->has_live = true;
+}
+
 static void count_contents(struct check *c, struct mailbox_usage *t) {
     const struct mailbox_settings *s = &t->mailbox.settings;
     t->live = xcalloc(s->partitions, sizeof *t->live);
     t->added = xcalloc(s->partitions, sizeof *t->added);
     if (!t->info || c->error->code)
         return;
-    if (settings_drop_oldest(s) || s->retain_bytes)
+    if (!c->guard->imports && (settings_drop_oldest(s) || s->retain_bytes))
         mr_mailbox_read(c->guard->view.client, t->mailbox.name, NULL, count_live, t, MR_TIMEOUT_DEFAULT,
                         c->error);
     for (size_t i = 0; i < MIN(t->info->partitions_count, s->partitions); i++) {
         uint64_t with_batch_headers = t->info->partitions[i]->bytes;
         t->live[i].waiting.bytes = MAX(t->live[i].waiting.bytes, with_batch_headers);
+        if (c->guard->imports)
+            estimate_live(t, internal_partition(t->info, i), &t->live[i]);
     }
 }
 
@@ -269,13 +282,13 @@ static bool displaces_live(const struct check *c) {
     return displaces;
 }
 
-static void judge_limits(const struct check *c, uint64_t messages) {
+static void judge_limits(const struct check *c) {
     char text[COUNTED_BYTES], dropped[COUNTED_BYTES];
     const char *limit = exceeded_limit(c->source);
     if (!limit && displaces_live(c))
         limit = "max-bytes";
     if (limit) {
-        refuse(c->guard, "with %s more, its %s would drop %s", counted((int64_t)messages, "message", text),
+        refuse(c->guard, "with %s more, its %s would drop %s", counted((int64_t)c->messages, "message", text),
                limit, dropped_text(c->source, dropped));
         return;
     }
@@ -292,14 +305,14 @@ static struct forecast_mailbox *find_mailbox(void *check, const char *address) {
     if (c->error->code)
         return NULL;
     struct mailbox_usage *t = usage_of(c, address);
-    if (c->error->code == MR_ENOTFOUND)
+    if (c->error->code == MR_ENOTFOUND || c->error->code == MR_EDENIED)
         c->error->code = MR_OK;
     return t ? &t->mailbox : NULL;
 }
 
 static const struct exchanges *find_exchanges(void *check) {
     struct check *c = check;
-    return view_exchanges(&c->guard->view, c->error);
+    return view_exchanges(&c->guard->view, c->guard->imports ? NULL : c->error);
 }
 
 /* A mailbox with the length limit 0 has nothing to push out. */
@@ -381,6 +394,7 @@ static bool count_line(void *check, const struct record *line) {
     struct mailbox_usage *t = c->source;
     struct route_header headers[MR_HEADERS_MAX];
     const mr_publication *m = &line->message;
+    c->messages++;
     const struct forecast_message message = {.headers = headers,
                                              .headers_count = m->headers_count,
                                              .ttl = own_ttl(m->ttl_ms),
@@ -448,7 +462,7 @@ static bool judge_scope(const struct check *c) {
                source->settings.dead_letter_exchange);
     else
         return false;
-    g->remedy = "create that, or restore without --mailbox, or add --yes";
+    g->remedy = "create that, or restore without --mailbox, or add --yes (--accept-loss)";
     return true;
 }
 
@@ -464,7 +478,7 @@ static void judge_expiry(const struct check *c) {
                c->lost.first.mailbox->name);
         if (!ttl_ms || ttl_ms > c->rest_ms)
             g->remedy = "that ttl is the publisher's, so name the mailbox with --mailbox and add "
-                        "--yes, which restores all other messages too";
+                        "--yes (--accept-loss), which restores all other messages too";
     } else if (c->unknown.messages) {
         snprintf(g->warning, sizeof g->warning, "%s will expire soon, and may be lost: %s %s",
                  counted((int64_t)c->unknown.messages, "message", text), end_text(c->unknown.first.cause),
@@ -473,20 +487,21 @@ static void judge_expiry(const struct check *c) {
 }
 
 /* A lost history does not hold back the messages that subscriptions still need. */
-static void judge_retention(const struct check *c, uint64_t messages) {
+static void judge_retention(const struct check *c) {
     struct restore_guard *g = c->guard;
     char text[COUNTED_BYTES];
     if (!c->unwanted)
         return;
     counted((int64_t)c->unwanted, "message", text);
-    if (c->unwanted < messages && c->source->mailbox.subscriptions) {
+    if (c->unwanted < c->messages && c->source->mailbox.subscriptions) {
         snprintf(g->warning, sizeof g->warning,
                  "it has no retention, so it does not keep %s that all subscriptions had settled", text);
         return;
     }
     refuse(g, "it would not keep %s, because it has neither retention nor a subscription that needs them",
            text);
-    g->remedy = "give it --retain or a subscription, and restore it with --mailbox, or add --yes";
+    g->remedy =
+        "give it --retain or a subscription, and restore it with --mailbox, or add --yes (--accept-loss)";
 }
 
 /* The size of the file stands for the bytes of its messages. */
@@ -506,8 +521,8 @@ bool restore_guard_may_drop(const struct folder *f, const struct saved *s, const
            limit_is_lower(REMOVAL_SOON_MS * USEC_MS, (uint64_t)limits->ttl);
 }
 
-static bool may_expire(const struct mailbox_settings *s, const struct saved *saved, int64_t rest_ms) {
-    return forecast_deaths(s, own_ttl(saved->ttl_ms), (rest_ms + REMOVAL_SOON_MS) * USEC_MS);
+static bool may_expire(const struct mailbox_settings *s, int64_t ttl_ms, int64_t rest_ms) {
+    return forecast_deaths(s, own_ttl(ttl_ms), (rest_ms + REMOVAL_SOON_MS) * USEC_MS);
 }
 
 void restore_guard_reserve(struct restore_guard *g, const struct missing *m, int64_t rest_ms,
@@ -521,7 +536,7 @@ void restore_guard_reserve(struct restore_guard *g, const struct missing *m, int
         const mr_partition_info *p = m->live->partitions[i];
         amount_merge(&c.followed, (struct amount){p->messages, p->bytes, p->bytes});
     }
-    if (!c.followed.messages || !may_expire(&s, m->saved, rest_ms))
+    if (!c.followed.messages || !may_expire(&s, m->saved->ttl_ms, rest_ms))
         return;
     c.source = usage_of(&c, m->saved->name);
     if (c.source)
@@ -530,38 +545,39 @@ void restore_guard_reserve(struct restore_guard *g, const struct missing *m, int
 }
 
 /* Returns false if the mailbox surely keeps all messages, so that its file need not be read for a check. */
-static bool may_lose(const struct mailbox_settings *s, const struct missing *m, int64_t rest_ms) {
-    size_t subscriptions = m->live ? m->live->partitions[0]->subscriptions_count : !s->no_default;
+static bool may_lose(const struct mailbox_settings *s, const struct incoming *in, int64_t rest_ms) {
+    size_t subscriptions = in->live ? in->live->partitions[0]->subscriptions_count : !s->no_default;
     if (settings_drop_oldest(s) || s->retain_bytes)
         return true;
-    if (!settings_retain(s) && m->saved->settled_most >= subscriptions)
+    if (!settings_retain(s) && in->settled_most >= subscriptions)
         return true;
-    return may_expire(s, m->saved, rest_ms);
+    return may_expire(s, in->ttl_ms, rest_ms);
 }
 
-bool restore_guard_check(struct restore_guard *g, struct missing *m, int64_t rest_ms, mr_error *error) {
+bool restore_guard_check(struct restore_guard *g, const struct incoming *in, int64_t rest_ms,
+                         mr_error *error) {
     struct check c = {g, rest_ms, error};
     struct mailbox_settings s;
     mr_error unreadable = {0};
     g->obstacle[0] = g->warning[0] = 0;
     g->remedy = NULL;
-    if (!price_settings(g->price, m->saved->name, &s, error))
+    if (!price_settings(g->price, in->mailbox, &s, error))
         return false;
-    if (!may_lose(&s, m, rest_ms))
+    if (!may_lose(&s, in, rest_ms))
         return true;
-    c.source = usage_of(&c, m->saved->name);
+    c.source = usage_of(&c, in->mailbox);
     if (!c.source)
         return false;
     usage_touch(&c, c.source);
     if (!error->code)
-        missing_read(m, count_line, &c, &unreadable);
+        in->read(in->source, count_line, &c, &unreadable);
     if (!error->code)
         *error = unreadable;
     if (error->code)
         return false;
-    judge_limits(&c, m->count);
+    judge_limits(&c);
     if (!g->obstacle[0])
-        judge_retention(&c, m->count);
+        judge_retention(&c);
     if (!g->obstacle[0])
         judge_expiry(&c);
     return !g->obstacle[0] && !error->code;

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-/* Tells beforehand whether a restore would lose messages: its own, or live ones that they push out. */
+/* Tells beforehand whether a restore or an import would lose messages: its own, or live ones that they push
+ * out. */
 #ifndef MAILROOM_CLI_BACKUP_RESTORE_GUARD_H
 #define MAILROOM_CLI_BACKUP_RESTORE_GUARD_H
 
@@ -8,7 +9,20 @@
 #include "client/definitions/definitions.h"
 #include "client/lib/tools/tools.h"
 
-struct restore_guard { /* the caller sets the first five fields */
+/* The lines that one mailbox is to get. */
+struct incoming {
+    const char *mailbox;
+    const mr_mailbox_info *live; /* NULL: a dry run has not created the mailbox */
+    int64_t ttl_ms;              /* these two as in struct saved */
+    size_t settled_most;
+    /* Called at most once, and only if the mailbox may lose messages. */
+    void (*read)(void *source, saved_visit visit, void *ctx, mr_error *error);
+    void *source;
+};
+
+struct restore_guard { /* the caller sets the first six fields */
+    bool
+        imports; /* the lines may never have fitted the mailbox, and the user may lack the right to read it */
     struct cluster_view view;
     struct price *price;           /* of the restored definitions */
     json_t *untargeted;            /* see scope_check_policies; NULL: all policies and routes are restored */
@@ -30,7 +44,8 @@ bool restore_guard_may_drop(const struct folder *f, const struct saved *s, const
 void restore_guard_reserve(struct restore_guard *g, const struct missing *m, int64_t rest_ms,
                            mr_error *error);
 /* Returns false if there is an obstacle or an error. The restore may still take rest_ms. */
-bool restore_guard_check(struct restore_guard *g, struct missing *m, int64_t rest_ms, mr_error *error);
+bool restore_guard_check(struct restore_guard *g, const struct incoming *in, int64_t rest_ms,
+                         mr_error *error);
 /* Ends each check. If the messages are stored, later mailboxes find less capacity. */
 void restore_guard_settle(struct restore_guard *g, bool is_stored);
 void restore_guard_free(struct restore_guard *g);
