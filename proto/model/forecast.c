@@ -146,13 +146,13 @@ static bool closes_cycle(const struct hop *hop) {
     return false;
 }
 
-static bool stores_nothing(const struct forecast_mailbox *box) {
-    return !box->subscriptions && !settings_retain(&box->settings);
+static bool is_unbound(const struct forecast_mailbox *box) {
+    return !box->subscriptions && !settings_retain(&box->settings) && !box->confirms_all;
 }
 
 /* A dead letter waits in its source while the target is missing, or refuses it. */
 static bool makes_letters_wait(const struct forecast_mailbox *target) {
-    if (!target || stores_nothing(target))
+    if (!target || is_unbound(target))
         return true;
     const struct mailbox_settings *s = &target->settings;
     return settings_hold_none(s) && settings_refuse_when_full(s) && !settings_forward_refused(s);
@@ -165,7 +165,7 @@ static void arrive(struct walk *w, struct hop hop);
 static void send_letter(struct walk *w, struct hop letter, const char *address, bool is_one_of_several) {
     struct forecast_mailbox *target = w->options->find(w->options->ctx, address);
     const char *exchange = letter.previous->arrival.mailbox->settings.dead_letter_exchange;
-    bool may_be_skipped = target ? stores_nothing(target) : route_is_default(exchange);
+    bool may_be_skipped = target ? is_unbound(target) : route_is_default(exchange);
     letter.arrival.mailbox = target;
     if (closes_cycle(&letter))
         note_loss(w, letter.previous, FORECAST_CYCLE);

@@ -62,7 +62,8 @@ struct forecast_mailbox {
     struct mailbox_settings settings; /* in force */
     size_t subscriptions;
     enum forecast_consumers consumers;
-    bool is_hidden; /* only the name is known */
+    bool is_hidden;    /* only the name is known */
+    bool confirms_all; /* below GATE_UNBOUND_MAILBOXES: also a message that nothing keeps */
 };
 
 /* Deaths that the message has had before are not considered. */

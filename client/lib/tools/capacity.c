@@ -3,8 +3,10 @@
 
 #include <math.h>
 
+#include "base/level.h"
 #include "base/minmax.h"
 #include "batch.h"
+#include "client/lib/core/info.h"
 #include "model/removal.h"
 #include "model/status/states.h"
 
@@ -116,6 +118,7 @@ bool capacity_measure(const struct view_mailbox *shown, struct capacity *out) {
     if (!m)
         return true;
     out->mailbox.settings = internal_in_force(m->declared);
+    out->mailbox.confirms_all = info_response(m)->cluster_level < GATE_UNBOUND_MAILBOXES;
     for (size_t i = 0; i < m->partitions_count; i++) {
         const struct partition_status *p = internal_partition(m, i);
         if (p->no_reply || !state_is(p->state, STATE_OK))
