@@ -257,9 +257,15 @@ const json_t *folder_gaps(const json_t *index, const char *mailbox) {
     return json_object_get(json_object_get(json_object_get(index, "summary"), "unreadable"), mailbox);
 }
 
+static bool may_lack_moved(const json_t *index) {
+    return json_is_true(json_object_get(json_object_get(index, "summary"), "may_lack_moved"));
+}
+
 static bool supersedes(const json_t *index, const json_t *previous) {
     const json_t *left_out = json_object_get(json_object_get(index, "summary"), "left_out");
     if (generation_of(index) != generation_of(previous)) /* the promotion may have lost messages */
+        return false;
+    if (may_lack_moved(index) && !may_lack_moved(previous))
         return false;
     for (size_t i = 0; i < json_array_size(left_out); i++) {
         const char *name = json_string_value(json_array_get(left_out, i));

@@ -33,8 +33,8 @@ struct folder { /* set `path`; the rest starts as 0 */
 /* Starts a new backup, unless the folder has one of another cluster. */
 bool folder_create(struct folder *f);
 /* Adds the format and the id to the index, makes the new backup durable, and removes the previous one. That
- * moves aside instead if its cluster is not known, if it is from before a promotion, or if it has a mailbox
- * that the new one has left out. */
+ * moves aside instead if its cluster is not known, if it is from before a promotion, if it has a mailbox
+ * that the new one has left out, or if only the new one may lack moved jobs. */
 bool folder_commit(struct folder *f, json_t *index);
 /* Opens a backup for reading, and returns its index. */
 json_t *folder_read(struct folder *f);

@@ -7,6 +7,22 @@
 #include "client/cli/backup/restore.h"
 #include "client/cli/backup/scope.h"
 #include "client/cli/backup/stream.h"
+#include "model/aside.h"
+
+/* The failed messages of a mailbox come back with it. An aside that has outlived its mailbox has them. */
+static void choose_aside(struct restore *r, struct document *d, const char *mailbox) {
+    char aside[NAME_BYTES_MAX + 1];
+    const mr_mailbox_info *live = NULL;
+    json_t *defined = json_object_get(d->root, "mailboxes");
+    if (!aside_name(mailbox, aside) || !document_flag(d, json_object_get(defined, aside), "aside", false))
+        return;
+    const json_t *entry = json_object_get(json_object_get(r->index, "mailboxes"), aside);
+    const struct saved s = saved_of(r, aside, entry);
+    mr_mailbox_show(r->cli->client, aside, MR_TIMEOUT_DEFAULT, &live, NULL);
+    if (s.messages && !missing_is_original(&s, live))
+        json_object_set_new(r->only, aside, json_true());
+    mr_info_free(live);
+}
 
 static void find_chosen(struct restore *r, struct document *d) {
     const char *typed;
@@ -17,6 +33,8 @@ static void find_chosen(struct restore *r, struct document *d) {
             json_object_set_new(r->only, name, json_true());
         else
             folder_fail(&r->folder, MR_ENOTFOUND, "the backup has no mailbox '%s'", typed);
+        if (name)
+            choose_aside(r, d, name);
     }
     if (!r->folder.error.code)
         scope_check_policies(r->cli, d, r->only, r->untargeted, &r->folder.error);
@@ -37,8 +55,7 @@ static void leave_out_taken(struct restore *r, struct document *d) {
 
 /* left_out: gets the limits of virtual hosts that stay as they are. */
 static void narrow(struct restore *r, struct document *d, json_t *only, json_t *left_out) {
-    const struct host_fit fit = {json_object_get(r->index, "mailboxes"), !r->yes, left_out,
-                                 r->crowded};
+    const struct host_fit fit = {json_object_get(r->index, "mailboxes"), !r->yes, left_out, r->crowded};
     if (json_object_size(r->typed) && !r->round)
         find_chosen(r, d);
     if (!r->round)
