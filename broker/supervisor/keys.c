@@ -10,6 +10,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/marked_text.h"
 #include "base/xalloc.h"
 #include "model/login.h"
 #include "supervisor/child.h"
@@ -64,14 +65,17 @@ static enum err read_file(const char *path, bool secret, char **text, size_t *si
         e = err_set(detail, ERR_INVALID, "%.150s has %lld bytes, expected at most %d", path,
                     (long long)st.st_size, KEYS_FILE_BYTES_MAX);
     *size = e ? 0 : (size_t)st.st_size;
-    *text = xcalloc(*size + 1, 1);
-    ssize_t got = e ? 0 : read(fd, *text, *size);
+    char *raw = xcalloc(*size + 1, 1);
+    ssize_t got = e ? 0 : read(fd, raw, *size);
     if (got < 0)
         e = err_set(detail, keys_read_error(errno), "tls: %.150s cannot be read: %s", path, strerror(errno));
     else if (got != (ssize_t)*size)
         e = err_set(detail, ERR_INVALID, "tls: %.200s cannot be read", path);
-    if (!e && strlen(*text) != *size)
-        e = err_set(detail, ERR_INVALID, "tls: %.200s is not a text file", path);
+    *text = marked_text_decode(raw, size, NULL);
+    if (!e && (!*text || strlen(*text) != *size))
+        e = err_set(detail, ERR_INVALID, "tls: %.200s is not a text file in UTF-8", path);
+    explicit_bzero(raw, got > 0 ? (size_t)got : 0);
+    free(raw);
     close(fd);
     return e;
 }

@@ -19,6 +19,7 @@
 #include <unistd.h>
 
 #include "base/certificate.h"
+#include "base/marked_text.h"
 #include "base/xalloc.h"
 #include "client/cli/cli.h"
 #include "model/login.h"
@@ -73,11 +74,11 @@ static char *read_file(const char *folder, const char *name) {
     size_t size = fread(text, 1, FILE_BYTES_MAX, f);
     bool fine = !ferror(f);
     fclose(f);
-    if (fine && size)
-        return text;
-    free(text);
     errno = fine ? ENODATA : EIO;
-    return NULL;
+    char *decoded = fine && size ? marked_text_decode(text, &size, NULL) : NULL;
+    explicit_bzero(text, FILE_BYTES_MAX);
+    free(text);
+    return decoded;
 }
 
 static int make_folder(const struct cli *cli, const char *path) {

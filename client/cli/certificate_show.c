@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "base/certificate.h"
+#include "base/marked_text.h"
 #include "client/cli/cli.h"
 
 static int show(const struct cli *cli, gnutls_x509_crt_t crt) {
@@ -39,10 +40,12 @@ static int show(const struct cli *cli, gnutls_x509_crt_t crt) {
 /* ---- from a file ---- */
 
 static int from_file(const struct cli *cli, const char *path, gnutls_x509_crt_t *out) {
-    gnutls_datum_t text; /* gnutls ends it with a NUL */
+    gnutls_datum_t text;
     if (gnutls_load_file(path, &text) < 0)
         return cli_failed(cli, MR_EIO, "cannot read %.400s: %s", path, strerror(errno));
-    *out = certificate_of_text((char *)text.data);
+    char *decoded = marked_text_decode(text.data, &(size_t){text.size}, NULL);
+    *out = certificate_of_text(decoded ? decoded : "");
+    free(decoded);
     gnutls_free(text.data);
     return *out ? EXIT_DONE
                 : cli_failed(cli, MR_EINVALID, "%.400s has no certificate, expected a file in PEM format",

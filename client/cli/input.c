@@ -16,73 +16,32 @@ bool input_open(struct input *in, const char *file) {
     return in->fd >= 0;
 }
 
-/* False: the end of the file, or an error. */
-static bool read_more(struct input *in) {
-    while (!in->ended && !in->error) {
-        ssize_t n = read(in->fd, in->raw + in->raw_size, sizeof in->raw - in->raw_size);
-        if (n > 0) {
-            in->raw_size += (size_t)n;
-            return true;
-        }
-        if (n == 0)
-            in->ended = true;
-        else if (errno == EAGAIN)
-            poll(&(struct pollfd){.fd = in->fd, .events = POLLIN}, 1, -1);
-        else if (errno != EINTR)
-            in->error = errno;
-    }
-    return false;
-}
-
-/* Waits for more bytes only while the first ones could be a mark. */
-static void read_mark(struct input *in) {
-    static const char *const marks[][2] = {
-        {"\xef\xbb\xbf", "UTF-8"}, {"\xff\xfe", "UTF-16LE"}, {"\xfe\xff", "UTF-16BE"}};
-    in->started = true;
-    for (size_t i = 0; i < sizeof marks / sizeof *marks && !in->mark; i++) {
-        size_t size = strlen(marks[i][0]);
-        while (in->raw_size < size && memcmp(in->raw, marks[i][0], in->raw_size) == 0 && read_more(in)) {
-        }
-        if (in->raw_size < size || memcmp(in->raw, marks[i][0], size) != 0)
-            continue;
-        in->mark = marks[i][1];
-        if (!in->text)
-            return;
-        in->raw_size -= size;
-        memmove(in->raw, in->raw + size, in->raw_size);
-        iconv_t converter = i ? iconv_open("UTF-8", in->mark) : NULL;
-        if ((intptr_t)converter == -1)
-            in->error = errno;
-        else
-            in->converter = converter;
-    }
-}
-
-static void convert(struct input *in) {
-    char *from = in->raw, *to = in->buffer;
-    size_t room = sizeof in->buffer;
-    if (!in->converter) {
-        to = mempcpy(to, from, in->raw_size);
-        in->raw_size = 0;
-    } else if (iconv(in->converter, &from, &in->raw_size, &to, &room) == (size_t)-1 && errno == EILSEQ) {
-        in->error = EILSEQ;
-    }
-    memmove(in->raw, from, in->raw_size);
-    in->at = 0;
-    in->end = (size_t)(to - in->buffer);
+static void read_more(struct input *in) {
+    ssize_t n = read(in->fd, in->raw + in->raw_size, sizeof in->raw - in->raw_size);
+    if (n > 0)
+        in->raw_size += (size_t)n;
+    else if (n == 0)
+        in->ended = true;
+    else if (errno == EAGAIN)
+        poll(&(struct pollfd){.fd = in->fd, .events = POLLIN}, 1, -1);
+    else if (errno != EINTR)
+        in->error = errno;
 }
 
 /* True: the buffer has bytes. */
 static bool fill(struct input *in) {
-    if (!in->started)
-        read_mark(in);
-    while (in->at == in->end && !in->error) {
-        convert(in);
-        if (in->end || read_more(in))
-            continue;
-        if (in->raw_size && !in->error) /* half a character */
-            in->error = EILSEQ;
-        break;
+    if (!in->text)
+        in->pieces.encoding = "";
+    while (in->at == in->end && !in->ended && !in->error) {
+        read_more(in);
+        free(in->buffer);
+        in->pieces.more = !in->ended;
+        in->end = in->raw_size;
+        in->buffer = marked_text_decode(in->raw, &in->end, &in->pieces);
+        in->at = in->buffer ? 0 : in->end;
+        in->error = in->buffer ? in->error : EILSEQ;
+        memmove(in->raw, in->raw + in->raw_size - in->pieces.left, in->pieces.left);
+        in->raw_size = in->pieces.left;
     }
     return in->at < in->end;
 }
@@ -133,13 +92,12 @@ bool input_skip(struct input *in, uint64_t most) {
 }
 
 const char *input_error(const struct input *in) {
-    return in->error == EILSEQ ? "starts as UTF-16, but is not valid UTF-16" : strerror(in->error);
+    return in->error == EILSEQ ? MARKED_TEXT_INVALID : strerror(in->error);
 }
 
 void input_close(struct input *in) {
     if (in->fd > STDIN_FILENO)
         close(in->fd);
-    if (in->converter)
-        iconv_close(in->converter);
+    free(in->buffer);
     free(in->data);
 }

@@ -3,12 +3,15 @@
 #ifndef MAILROOM_CLI_INPUT_H
 #define MAILROOM_CLI_INPUT_H
 
-#include <iconv.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
-enum { INPUT_BUFFER_BYTES = 32768 };
+#include "base/marked_text.h"
+
+enum { INPUT_BUFFER_BYTES = 16384 };
+
+#define INPUT_ONLY_CR "a carriage return alone ends no line; convert the input with: tr '\\r' '\\n'"
 
 enum input_result { INPUT_READ, INPUT_END, INPUT_TOO_LARGE, INPUT_FAILED /* see input_error */ };
 
@@ -16,21 +19,20 @@ struct input {
     /* Set by the caller; the rest starts as 0. */
     int fd;
     bool lines;
-    bool text; /* drop a byte order mark and the CR of CR LF; convert UTF-16 to UTF-8 */
+    bool text; /* decode it by its byte order mark, and drop the CR of CR LF */
     size_t limit;
 
     /* The latest input: a line without its newline, or the file. NUL-terminated. */
     char *data;
     size_t size, capacity;
-    uint64_t line;    /* its number, from 1 */
-    const char *mark; /* the encoding that the file's byte order mark names; NULL: there is none */
+    uint64_t line; /* its number, from 1 */
 
-    bool started, ended, partial;
+    bool ended, partial;
     int error;
-    iconv_t converter; /* NULL: none */
-    char raw[INPUT_BUFFER_BYTES / 2];
-    size_t raw_size; /* read, but not converted yet */
-    char buffer[INPUT_BUFFER_BYTES];
+    struct text_pieces pieces;
+    char raw[INPUT_BUFFER_BYTES];
+    size_t raw_size; /* read, but not decoded yet */
+    char *buffer;
     size_t at, end;
 };
 

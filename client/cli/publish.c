@@ -108,40 +108,32 @@ static void publish_times(struct publish *p, const char *payload, size_t size) {
         publish_one(p, payload, size);
 }
 
-/* True: it has warned. */
-static bool warn_of_line(const struct publish *p, const struct input *in) {
-    bool ends_with_cr = in->size && in->data[in->size - 1] == '\r';
-    if (in->mark && strcmp(in->mark, "UTF-8") != 0)
-        cli_warn(p->cli, "the input is UTF-16 and is split as bytes; --strip converts it to UTF-8");
-    else if (in->mark)
-        cli_warn(p->cli, "the messages keep the input's byte order mark (BOM)%s; use --strip to remove that",
-                 ends_with_cr ? " and carriage returns (\\r)" : "");
-    else if (ends_with_cr)
-        cli_warn(p->cli, "line %" PRIu64 " keeps its carriage return (\\r); use --strip to remove that",
-                 in->line);
-    return in->mark || ends_with_cr;
-}
-
 /* True: the whole input has no \n, and seems to separate its lines with \r. */
 static bool has_only_cr(const struct input *in) {
     return in->line == 1 && in->ended && in->size && memchr(in->data, '\r', in->size - 1);
 }
 
-/* Input that cannot be read counts as a message that failed. */
+/* Input that cannot be read counts as a message that failed. Empty lines after a text wait for the next
+ * text, so that those at the end of a file are no messages. */
 static void publish_input(struct publish *p) {
-    struct input in = {.lines = p->lines, .text = p->strip, .limit = PUBLISH_SMALL_BYTES};
-    bool warned = !p->lines || p->strip, more = true;
+    struct input in = {.lines = p->lines, .text = p->lines || p->strip, .limit = PUBLISH_SMALL_BYTES};
+    bool more = true, had_text = false;
     input_open(&in, p->file);
     while (more && !gives_up(p)) {
         enum input_result result = input_next(&in);
         mr_error error = {.code = result == INPUT_FAILED ? MR_EIO : MR_ETOOLARGE};
         size_t limit = result == INPUT_TOO_LARGE ? cli_message_limit(p->cli) : 0;
-        if (result == INPUT_READ) {
-            if (p->lines && has_only_cr(&in))
-                cli_warn(p->cli,
-                         "the input is one message, because a carriage return (\\r) alone ends no line");
-            else
-                warned = warned || warn_of_line(p, &in);
+        if (result == INPUT_END || (result == INPUT_READ && !in.size && had_text)) {
+            more = result == INPUT_READ;
+            continue;
+        }
+        had_text |= in.size || result != INPUT_READ;
+        while (p->published + 1 < in.line && !gives_up(p))
+            publish_one(p, "", 0);
+        if (result == INPUT_READ && p->lines && has_only_cr(&in)) {
+            failed(p, ++p->published, &(mr_error){.code = MR_EINVALID, .text = INPUT_ONLY_CR});
+            more = false;
+        } else if (result == INPUT_READ) {
             publish_times(p, in.data, in.size);
             more = p->lines;
         } else if (limit > in.limit) {
@@ -151,12 +143,10 @@ static void publish_input(struct publish *p) {
             failed(p, ++p->published, &error);
             more = p->lines && input_skip(&in, PUBLISH_SKIP_BYTES_MAX);
             p->gave_up = p->lines && !more;
-        } else if (result == INPUT_FAILED) {
+        } else {
             snprintf(error.text, sizeof error.text, "%.150s: %s", p->file ? p->file : "standard input",
                      input_error(&in));
             failed(p, ++p->published, &error);
-            more = false;
-        } else {
             more = false;
         }
     }
@@ -283,9 +273,9 @@ const struct command command_publish = {
     "Each TEXT is a message. Without TEXT, standard input is one message, or one per line with\n"
     "--lines.\n"
     "  --file F      read this file instead of standard input\n"
-    "  --lines       publish each line as a message, without its newline\n"
-    "  --strip       for text from Windows: remove a byte order mark and the \\r of each line,\n"
-    "                and convert UTF-16 to UTF-8\n"
+    "  --lines       publish each line of a text as a message, without its \\n or \\r\\n. Empty lines\n"
+    "                after the last text are left out\n"
+    "  --strip       remove a byte order mark and convert UTF-16 to UTF-8, as --lines always does\n"
     "  --key K       key of the messages, for mailboxes that route, dispatch or order by key\n"
     "  --header K=V  add a header; may be repeated\n"
     "  --count N     publish each message N times\n"

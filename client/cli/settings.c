@@ -10,9 +10,6 @@
 
 static bool on_option(void *out, const char *text) {
     const struct settings_option *o = out;
-    char warning[VALUE_WARNING_BYTES];
-    if (option_misleads(o->row, text, warning))
-        print_line(stderr, "mailroom: warning: %s", warning);
     return request_add(&o->all->request, o->row, text);
 }
 

@@ -109,7 +109,7 @@ const struct command command_subscription_create = {
     "subscription create", "MAILBOX NAME [--from new|first|OFFSET|TIME]",
     "create a subscription, which receives every message of a mailbox\n"
     "  --from WHERE  first message: new (default): those published from now on; first: the oldest\n"
-    "                that is kept; an offset in each partition; a time in UTC, for example\n"
+    "                that is kept; an offset in each partition; a time, for example\n"
     "                2026-01-31T12:00:00Z; a duration: that long ago. An offset or time in the\n"
     "                future means new\n",
     create};

@@ -15,6 +15,7 @@
 #include "base/certificate.h"
 #include "base/units.h"
 #include "base/xalloc.h"
+#include "client/cli/input.h"
 #include "client/cli/user.h"
 #include "model/credentials_file.h"
 #include "model/password_hash.h"
@@ -82,19 +83,23 @@ static bool parse_pattern(void *out, const char *value) {
 
 /* Asked twice on a terminal; otherwise the first line of standard input. NULL, or what is wrong. */
 static const char *type_password(struct password *out) {
-    char line[PASSWORD_BYTES_MAX + 8] = "";
+    struct input in = {.lines = true, .text = true, .limit = INPUT_BUFFER_BYTES};
     bool terminal = isatty(STDIN_FILENO);
-    char *text = terminal ? getpass("Password: ") : fgets(line, sizeof line, stdin);
-    if (!text)
-        return "expected the password on standard input";
-    text += strncmp(text, "\xef\xbb\xbf", 3) == 0 ? 3 : 0;
+    char *text = terminal ? getpass("Password: ") : input_next(&in) == INPUT_READ ? in.data : NULL;
+    if (!text) {
+        input_close(&in);
+        return in.error ? input_error(&in) : "expected the password in one line on standard input";
+    }
+    bool has_nul = strlen(text) < in.size;
     text[strcspn(text, "\r\n")] = 0;
-    const char *wrong = password_fault(text);
+    const char *wrong =
+        has_nul ? "the password contains a zero byte; save it as UTF-8" : password_fault(text);
     snprintf(out->text, sizeof out->text, "%.*s", PASSWORD_BYTES_MAX, text);
     if (!wrong && terminal && (!(text = getpass("Again: ")) || strcmp(text, out->text) != 0))
         wrong = "the two passwords differ";
     if (text)
         explicit_bzero(text, strlen(text));
+    input_close(&in);
     return wrong;
 }
 
@@ -494,7 +499,7 @@ static int edit_keys(struct cli *cli, struct draft *d, void *ctx) {
     return EXIT_DONE;
 }
 
-/* A duration from now, or a time in UTC. */
+/* A duration from now, or a time. */
 static bool parse_expires(void *out, const char *value) {
     int64_t *seconds = out, now = time(NULL);
     usec_t span;
@@ -510,11 +515,12 @@ static int key_add(struct cli *cli, char **argv) {
     struct key_edit edit = {.key = k.key};
     struct positionals p;
     char usual[PATH_BYTES_MAX];
-    const struct arg args[] = {{"--label", ARG_TEXT, &edit.label, .expected = "a name for the key"},
-                               {"--expires", ARG_CUSTOM, &edit.expires, .parse_custom = parse_expires,
-                                .expected = "a duration, like 90d, or a date in the future, like 2030-01-31"},
-                               {"--credentials", ARG_TEXT, &k.path, .expected = "the name of a new file"},
-                               {.kind = ARG_END}};
+    const struct arg args[] = {
+        {"--label", ARG_TEXT, &edit.label, .expected = "a name for the key"},
+        {"--expires", ARG_CUSTOM, &edit.expires, .parse_custom = parse_expires,
+         .expected = "a duration, like 90d, or a future time with Z or an offset, like 2030-01-31T12:00Z"},
+        {"--credentials", ARG_TEXT, &k.path, .expected = "the name of a new file"},
+        {.kind = ARG_END}};
     int code = user_parse(cli, args, argv, &p);
     if (code == EXIT_DONE)
         code = edit.label ? args_name(cli, "--label", edit.label)
@@ -601,8 +607,8 @@ const struct command command_user_key_add = {
     "user key add", "NAME --label LABEL [--expires TIME] [--credentials FILE]",
     "add a key to a user, for another machine or to replace an old key\n"
     "  --label LABEL       a name for the key\n"
-    "  --expires TIME      when it expires: a duration, like 90d, or a date in UTC, like\n"
-    "                      2030-01-31 or 2030-01-31T12:00:00Z (default: never)\n"
+    "  --expires TIME      when it expires: a duration, like 90d, or a time, like\n"
+    "                      2030-01-31T12:00:00Z (default: never)\n"
     "  --credentials FILE  the new file (default NAME-LABEL.credentials)\n" CREDENTIALS_HELP
     "To replace a key: add one, put its file in place of the old one, then remove the old key.\n"
     "Programs read their file again when they connect, so they need no restart.\n",

@@ -91,6 +91,9 @@ bool document_parse(struct document *d, const char *text, size_t size) {
     if (!check_values(d, json_count(text, size)))
         return false;
     d->root = json_loadb(text, size, JSON_REJECT_DUPLICATES | JSON_ALLOW_NUL, &error);
+    char *quotation = d->root ? NULL : strstr(error.text, " near '"); /* may be a password */
+    if (quotation)
+        *quotation = 0;
     if (d->root)
         document_keep(d, d->root, 0);
     else
@@ -141,7 +144,9 @@ void document_keys(struct document *d, json_t *object, const char *const *keys) 
         document_error(d, object, "expected keys with values, like '%s: ...'", keys[0]);
     json_object_foreach(object, name, value) {
         int found = choice_parse(name, keys);
-        if (found < 0)
+        if (found < 0 && json_is_null(value) && choice_parse("password", keys) >= 0)
+            document_error(d, object, "a key has no value; put a space after : and a password in quotes");
+        else if (found < 0)
             unknown_key(d, json_is_null(value) ? object : value, name, keys);
         else if (json_object_get(seen, keys[found]))
             document_error(d, value, "'%s' is given twice", keys[found]);

@@ -10,15 +10,6 @@
 #include "base/units.h"
 #include "client/include/mailroom.h"
 
-bool option_misleads(const struct setting *row, const char *text, char out[VALUE_WARNING_BYTES]) {
-    uint64_t number;
-    if (!option_is_pair(row) || row->starts_range || !number_parse(text, &number) || !number)
-        return false;
-    snprintf(out, VALUE_WARNING_BYTES, "%s %" PRIu64 " means bytes; for seconds, write %" PRIu64 "s",
-             row->option, number, number);
-    return true;
-}
-
 bool moment_parse(const char *text, int64_t *us) {
     usec_t ago = 0, now = wall_us();
     if (!choice_equal(text, "now") && !duration_parse(text, &ago))
@@ -51,9 +42,9 @@ bool from_parse(void *from_arg, const char *value) {
 
 bool from_misleads(const struct from_arg *from, char out[VALUE_WARNING_BYTES]) {
     uint64_t offset = from->from == MR_FROM_OFFSET ? from->value : 0;
-    char date[32];
+    char date[48];
     usec_t t;
-    snprintf(date, sizeof date, "%" PRIu64 "-%02d-%02d", offset / 10000, (int)(offset / 100 % 100),
+    snprintf(date, sizeof date, "%" PRIu64 "-%02d-%02dT00:00Z", offset / 10000, (int)(offset / 100 % 100),
              (int)(offset % 100));
     bool is_date = offset < 21000000 && instant_parse(date, &t);
     snprintf(out, VALUE_WARNING_BYTES, "%" PRIu64 " is an offset; write a date like %s", offset,

@@ -18,7 +18,6 @@ bool from_parse(void *from_arg, const char *value);
 
 /* True: the value may not mean what it seems to, and `out` has a warning. */
 enum { VALUE_WARNING_BYTES = 160 };
-bool option_misleads(const struct setting *row, const char *text, char out[VALUE_WARNING_BYTES]);
 bool from_misleads(const struct from_arg *from, char out[VALUE_WARNING_BYTES]);
 
 #endif

@@ -29,6 +29,7 @@ struct reader {
     yaml_event_t event;
     json_t *anchors; /* complete values only, so that there are no cycles */
     bool typed;      /* inside arguments */
+    const char *key; /* the latest one */
 };
 
 static json_t *refuse(struct reader *r, size_t line, const char *why) {
@@ -117,6 +118,7 @@ static void read_mapping(struct reader *r, json_t *mapping, int depth) {
             return;
         if (depth >= ENTRY_DEPTH && r->event.type == YAML_MAPPING_START_EVENT)
             r->typed |= choice_equal(name, "arguments") || choice_equal(name, "definition");
+        r->key = name;
         json_t *value = read_value(r, depth, false, line);
         r->typed = typed;
         if (merges ? merged : json_object_get(mapping, name))
@@ -139,7 +141,7 @@ static json_t *read_value(struct reader *r, int depth, bool is_key, size_t line)
         return refuse(r, line, "nested too deeply");
     if (!tag_is_known(e, is_key)) {
         char why[DOCUMENT_TEXT_BYTES];
-        snprintf(why, sizeof why, TEXT_YAML_TAG, yaml_tag_of(e));
+        snprintf(why, sizeof why, TEXT_YAML_TAG, strcasestr(r->key, "password") ? "!..." : yaml_tag_of(e));
         return refuse(r, e->start_mark.line, why);
     }
     if (e->type == YAML_ALIAS_EVENT) {
@@ -182,7 +184,7 @@ size_t yaml_count(const char *text, size_t size, size_t most) {
 }
 
 json_t *yaml_read(struct document *d, const char *text, size_t size) {
-    struct reader r = {.document = d, .anchors = json_object()};
+    struct reader r = {.document = d, .anchors = json_object(), .key = ""};
     json_t *root = NULL;
     yaml_parser_initialize(&r.parser);
     yaml_parser_set_input_string(&r.parser, (const unsigned char *)text, size);

@@ -12,6 +12,7 @@ base = declare_dependency(
     'identity.c',
     'large.c', 'level.c',
     'log.c',
+    'marked_text.c',
     'name.c',
     'shared.c',
     'storage_wait.c',

@@ -172,7 +172,7 @@ static bool take_date(const char **p, usec_t *out) {
     return day <= lengths[month - 1];
 }
 
-static bool take_time_of_day(const char **p, usec_t *out) {
+static bool take_time_of_day(const char **p, usec_t *out, bool *has_offset) {
     int hour, minute, second = 0;
     size_t count = 0;
     if (!take_field(p, 2, 23, &hour) || !take_char(p, ":") || !take_field(p, 2, 59, &minute))
@@ -184,9 +184,10 @@ static bool take_time_of_day(const char **p, usec_t *out) {
     *p = skip_spaces(*p + count);
     int sign = **p == '-' ? -1 : 1;
     if (!take_char(p, "+-")) {
-        take_unit(p, (const struct unit[]){{"Z UTC GMT", 1}, {NULL, 0}});
+        *has_offset = take_unit(p, (const struct unit[]){{"Z UTC GMT", 1}, {NULL, 0}});
         return true;
     }
+    *has_offset = true;
     minute = 0;
     if (strspn(*p, "0123456789") == 3 || !take_field(p, 2, 23, &hour) ||
         ((take_char(p, ":") || is_digit(**p)) && !take_field(p, 2, 59, &minute)))
@@ -195,14 +196,23 @@ static bool take_time_of_day(const char **p, usec_t *out) {
     return true;
 }
 
+/* Also half a year later, so that a script in London does not work in winter only. */
+static bool local_time_is_utc(time_t at) {
+    struct tm then, later;
+    tzset();
+    return localtime_r(&at, &then) && localtime_r(&(time_t){at + 182L * 86400}, &later) && !then.tm_gmtoff &&
+           !later.tm_gmtoff;
+}
+
 bool instant_parse(const char *text, usec_t *out) {
+    bool has_offset = false;
     usec_t date, in_day = 0;
     const char *p = skip_spaces(text ? text : "");
     if (!take_date(&p, &date) || is_digit(*p))
         return false;
     p = skip_spaces(p);
-    if (((take_char(&p, "Tt") || *p) && !take_time_of_day(&p, &in_day)) || *skip_spaces(p) ||
-        date + in_day < 0)
+    if (((take_char(&p, "Tt") || *p) && !take_time_of_day(&p, &in_day, &has_offset)) || *skip_spaces(p) ||
+        date + in_day < 0 || (!has_offset && !local_time_is_utc(date / USEC_S)))
         return false;
     *out = date + in_day;
     return true;

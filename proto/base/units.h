@@ -32,10 +32,10 @@ bool duration_parse(const char *text, usec_t *out);
 /* "64KiB", "1.5GiB", "10Mi" (powers of 1,024), "10MB", "10M" (of 1,000), or bytes without a unit. */
 bool size_parse(const char *text, uint64_t *out);
 #define SIZE_EXPECTED "a number of bytes or one with KiB, MiB or GiB, like 64MiB"
-/* Microseconds since 1970 for "2026-01-31", "2026-01-31 12:00", "2026-01-31T12:00:00.5+01:00". UTC unless
- * it has an offset. */
+/* Microseconds since 1970 for "2026-01-31", "2026-01-31 12:00", "2026-01-31T12:00:00.5+01:00". Z or an
+ * offset is needed unless the local time is UTC. */
 bool instant_parse(const char *text, usec_t *out);
-#define INSTANT_EXPECTED "a date that exists, like 2026-01-31 or 2026-01-31T12:00:00Z"
+#define INSTANT_EXPECTED "a date that exists, with Z or an offset, like 2026-01-31T12:00Z or ...T07:00-05:00"
 /* "Drop_Oldest" equals "drop-oldest". */
 bool choice_equal(const char *typed, const char *word);
 /* The index in `words`, which ends with NULL; -1: none of them. */

@@ -13,6 +13,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/marked_text.h"
 #include "base/xalloc.h"
 #include "model/login.h"
 
@@ -20,20 +21,12 @@ enum { PIPES_MAX = 64 };
 
 /* ---- the text ---- */
 
-/* Copy it without its byte order mark and with LF as line end. False: not UTF-8, or ASCII saved as UTF-16. */
-static bool decode(const uint8_t *from, size_t size, char *to) {
-    bool big = size >= 2 && memcmp(from, "\xfe\xff", 2) == 0;
-    bool wide = big || (size >= 2 && memcmp(from, "\xff\xfe", 2) == 0);
-    size_t at = wide ? 2 : size >= 3 && memcmp(from, "\xef\xbb\xbf", 3) == 0 ? 3 : 0;
-    for (uint8_t last = 0; at + wide < size; at += 1 + wide) {
-        uint8_t c = from[at + big];
-        if (!c || (wide && (c > 127 || from[at + !big])))
-            return false;
-        if (c != '\n' || last != '\r')
-            *to++ = (char)(c == '\r' ? '\n' : c);
-        last = c;
-    }
-    return true;
+/* Copy it with LF as line end. False: it has a NUL. */
+static bool copy_lines(const char *from, size_t size, char *to) {
+    for (const char *at = from; *at; at++)
+        if (at[0] != '\r' || at[1] != '\n')
+            *to++ = (char)(*at == '\r' ? '\n' : *at);
+    return strlen(from) == size;
 }
 
 static char *trim(char *text) {
@@ -120,10 +113,13 @@ static enum err read_lines(char *text, char *pem, struct credentials_file *out, 
 
 enum err credentials_file_parse(const void *bytes, size_t size, struct credentials_file *out,
                                 struct err_detail *detail) {
+    char *text = marked_text_decode(bytes, &size, NULL);
     size_t half = size + 2;
     *out = (struct credentials_file){.memory = xcalloc(2, half), .size = 2 * half};
-    enum err e = decode(bytes, size, out->memory) ? read_lines(out->memory, out->memory + half, out, detail)
-                                                  : err_set(detail, ERR_INVALID, "expected text in UTF-8");
+    enum err e = text && copy_lines(text, size, out->memory)
+                     ? read_lines(out->memory, out->memory + half, out, detail)
+                     : err_set(detail, ERR_INVALID, "expected text in UTF-8");
+    credentials_file_free(&(struct credentials_file){.memory = text, .size = size});
     if (e)
         credentials_file_free(out);
     return e;

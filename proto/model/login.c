@@ -155,8 +155,6 @@ bool login_administrator(const char *administrators, const char *user, const uin
     char text[LOGIN_TEXT_BYTES];
     size_t name = strlen(user);
     login_key_text(key, text);
-    if (administrators && strncmp(administrators, "\xef\xbb\xbf", 3) == 0)
-        administrators += 3;
     for (const char *line = administrators; line && *line; line += strcspn(line, "\r\n")) {
         line += strspn(line, " \t\r\n");
         if (strcspn(line, " \t\r\n") != name || strncmp(line, user, name) != 0)

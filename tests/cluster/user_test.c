@@ -91,7 +91,8 @@ STORY(user, keys_can_be_added_and_removed, .nodes = 1, .tls = "require") {
     SHELL(c, 1, "rm web-k1.*; mailroom user key add web --label k1");
     EXPECT_ERROR("user 'web' already has a key 'k1'");
     SHELL(c, 2, "ls web-k1.*");
-    SHELL(c, 0, "mailroom user key add web --label short --expires 2030-01-31 && mailroom user show web");
+    SHELL(c, 0,
+          "mailroom user key add web --label short --expires 2030-01-31T00:00Z && mailroom user show web");
     EXPECT_WORDS(", until 2030-01-31 00:00 UTC\n");
     SHELL(c, 2, "mailroom user key add web --label old --expires 2020-01-31");
     EXPECT_ERROR("expected a duration, like 90d, or a date in the future");

@@ -19,8 +19,9 @@
 #include "admin/http/late_escapes.h"
 #include "admin/http/tls.h"
 #include "base/check.h"
-#include "config/address.h"
+#include "base/marked_text.h"
 #include "base/xalloc.h"
+#include "config/address.h"
 #include "wire/loop.h"
 
 /* Closing a connection with unread bytes resets it, so a client that is still sending would miss its 413. */
@@ -63,6 +64,7 @@ struct http_request {
     struct charge *charge; /* NULL: it has passed to the reply */
     struct late_cursor sent;
     struct text upload;
+    struct text_pieces pieces;
     size_t upload_max;
     bool head_is_read, listed, keeps_login, admitted, post, too_large, no_room;
 };
@@ -483,12 +485,32 @@ static const char *without_host(const char *target) {
     return path ? path : "/";
 }
 
+/* Decodes the body as it arrives, so that limits count what the parser gets. Bytes that cannot be decoded
+ * stay as they are, and are no JSON. */
+static void add_upload(struct http_request *r, const char *piece, size_t size) {
+    char left[4];
+    text_add_bytes(&r->upload, piece, size);
+    size += r->pieces.left;
+    size_t start = r->upload.size - size;
+    r->pieces.more = true;
+    char *text = marked_text_decode(r->upload.data + start, &size, &r->pieces);
+    if (!text) {
+        r->pieces = (struct text_pieces){.encoding = ""};
+        return;
+    }
+    memcpy(left, r->upload.data + r->upload.size - r->pieces.left, r->pieces.left);
+    r->upload.size = start;
+    text_add_bytes(&r->upload, text, size);
+    text_add_bytes(&r->upload, left, r->pieces.left);
+    free(text);
+}
+
 static void take_upload(struct http_request *r, const char *piece, size_t size) {
     r->too_large |= r->upload.size + size > r->upload_max;
     if (!r->post || r->reply || r->too_large || r->no_room)
         return;
     if (charge_body(r->charge, r->upload.size + size)) {
-        text_add_bytes(&r->upload, piece, size);
+        add_upload(r, piece, size);
         return;
     }
     r->no_room = true;

@@ -99,6 +99,11 @@ static bool parse_line(struct reader *r) {
         return fail(r, MR_ETOOLARGE, "more than %d values, but a message has at most %d headers",
                     LINE_VALUES_MAX, MR_HEADERS_MAX);
     r->object = json_loadb(in->data, in->size, JSON_ALLOW_NUL | JSON_REJECT_DUPLICATES, &error);
+    if (in->data[strspn(in->data, " \t")] == '[' || strcmp(in->data, "{") == 0)
+        return fail(r, MR_EINVALID, "expected one JSON object in each line; convert the file with: jq -c %s",
+                    strchr(in->data, '[') ? "'.[]'" : ".");
+    if (!r->object && strstr(in->data, "}\r"))
+        return fail(r, MR_EINVALID, "%s", INPUT_ONLY_CR);
     if (!r->object)
         return fail(r, MR_EINVALID, "truncated or damaged, expected one JSON object in each line: %s",
                     error.text);

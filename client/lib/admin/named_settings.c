@@ -22,7 +22,7 @@ static int add_setting(struct settings_request *all, const mr_setting *given, mr
     if (!given->value)
         return error_set(error, MR_EINVALID, "%s has no value, expected %s", name,
                          option_expected(row, expected));
-    if (option_lacks_unit(row, given->value) || !request_add(all, row, given->value))
+    if (!request_add(all, row, given->value))
         return error_set(error, MR_EINVALID, "%s '%.80s' is not valid, expected %s", name, given->value,
                          option_expected(row, expected));
     return MR_OK;

@@ -22,7 +22,5 @@ const struct setting *option_named(const char *name);
 /* Writes all of an option's value. */
 enum { OPTION_TEXT_BYTES = SETTINGS_TEXT_BYTES_MAX + 1 };
 void option_format(const struct setting *row, const struct mailbox_settings *s, char out[OPTION_TEXT_BYTES]);
-/* The text is a number without a unit, for an option that takes a duration or a size. It counts as bytes. */
-bool option_lacks_unit(const struct setting *row, const char *text);
 
 #endif

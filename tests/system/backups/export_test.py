@@ -26,7 +26,7 @@ mailboxes:
     retain: [7d, 10MB]
     no-default: yes
     subscriptions:
-      audit: {from: 2026-01-31 12:00, paused: true}
+      audit: {from: 2026-01-31 12:00Z, paused: true}
   dead:
   busy: {partitions: 2}
   keyed: {partitions: 3, route: key}
@@ -230,9 +230,9 @@ class Files(harness.Case):
             self.assertRegex(self.cluster.cli('mailbox list').stdout, r'\nprivate .*\(temporary\)\n')
 
     def test_doubtful_definitions_get_one_warning(self):
-        text = 'mailboxes: {doubt: {retain: 3600, dead-letter-exchange: typo, subscriptions: {s: {from: 20261224}}}}'
+        text = 'mailboxes: {doubt: {dead-letter-exchange: typo, subscriptions: {s: {from: 20261224}}}}'
         warnings = self.cluster.cli('definitions apply -', input=text).stderr
-        for warning in 'doubt: --retain 3600 means bytes', "'typo' does not exist", 'like 2026-12-24':
+        for warning in "'typo' does not exist", 'like 2026-12-24':
             self.assertEqual(warnings.count(warning), 1, warnings)
 
     def test_broken_json_gets_the_error_of_json(self):

@@ -105,23 +105,60 @@ class CommandLine(harness.Case):
     def test_lines_from_windows(self):
         self.cli('mailbox create Q')
         lines = ['grün', '', 'a' + '😀' * 9000]
-        for encoding in 'utf-8', 'utf-16-le', 'utf-16-be':
-            data = ('\ufeff' + '\r\n'.join(lines) + '\r\n').encode(encoding)
-            self.assertIn('--strip', self.cli('publish Q --lines', input=data).stderr)
+        for encoding in 'utf-8', 'utf-16-le', 'utf-16-be', 'utf-32-le':
+            data = ('\ufeff' + '\r\n'.join(lines) + '\r\n\r\n').encode(encoding)
+            for options in '', '--strip':
+                self.assertEqual(self.cli(f'publish Q --lines {options}', input=data).stderr, '')
+                self.assertEqual(self.peek(), lines)
+                self.cli('mailbox purge Q')
+        self.fails(1, 'UTF-16', 'publish Q --lines', input=b'\xff\xfea')
+
+    def test_bytes_that_stay(self):
+        self.cli('mailbox create Q')
+        marked = '\ufeffa\r\n\r\n'
+        for options, text, bodies in (('', marked, [marked]), ('--strip', marked, [marked[1:]]),
+                                      ('--lines', 'a\r\r\nb\rc\n', ['a\r', 'b\rc']), ('--lines', '\n\n', ['', ''])):
+            self.cli(f'publish Q {options}', input=text.encode())
+            self.assertEqual(self.peek(), bodies)
             self.cli('mailbox purge Q')
-            self.assertEqual(self.cli('publish Q --lines --strip', input=data).stderr, '')
-            self.assertEqual(self.peek(), lines)
-        self.assertIn('line 2', self.cli('publish Q --lines', input='a\nb\r\n').stderr)
-        self.assertEqual(self.peek()[-1], 'b\r')
-        self.fails(1, 'UTF-16', 'publish Q --lines --strip', input=b'\xff\xfea')
+        self.cli('publish Q --lines', input=b'\xff')
+        self.assertEqual(self.peek('body_base64'), ['/w=='])
 
     def test_lines_that_end_with_a_carriage_return_alone(self):
         self.cli('mailbox create Q')
-        for options in '', '--strip':
-            for text, warns in ((b'a\rb\r', True), (b'a\rb', True), (b'a\r\nb\r\n', False), (b'a\r', False),
-                                (b'a\rb\n', False)):
-                result = self.cli(f'publish Q --lines {options}', input=text, binary=True)
-                self.assertEqual('the input is one message' in str(result.stderr), warns, text)
+        for text in b'a\rb\r', b'a\rb':
+            self.fails(1, "tr '\\r'", 'publish Q --lines', input=text)
+        self.assertEqual(self.peek(), [])
+
+    def test_an_import_names_what_is_wrong_with_its_form(self):
+        self.cli('mailbox create Q')
+        for text, cause in ((b'[{"body":"a"}]', "jq -c '.[]'"), (b'[\n{"body":"a"}\n]', "jq -c '.[]'"),
+                            (b'{\n"body":"a"\n}', 'jq -c .'), (b'{"body":"a"}\r{"body":"b"}\r', 'carriage return')):
+            self.fails(1, cause, 'mailbox import Q', input=text)
+
+    def test_syntax_errors_show_no_password(self):
+        for text in ('{"users": {"a": {"password": "hunter2\\q"}}}', '{"users": {"a": {"password" "hunter2"}}}',
+                     'users: {a: {password: !hunter2 }}', 'users: {a: {password:hunter2}}',
+                     'users: {a: {password: correct-horse-battery,hunter2}}'):
+            self.assertNotIn('hunter2', self.fails(1, 'line 1', 'definitions apply -', input=text).stderr)
+
+    def test_a_flag_that_would_do_nothing_is_refused(self):
+        text = 'queues: [{name: %s, vhost: /, arguments: {x-single-active-consumer: %%s}}]' % self.name
+        for word in 'yes', 'on', 'maybe', '"True"':
+            self.fails(1, 'expected true or false', 'definitions apply -', input=text % word)
+        self.cli('definitions apply -', input=text % 'no')
+        self.cli('mailbox delete Q')
+        self.cli('definitions apply -', input='mailroom_version: 0.7.0\n' + text % '"yes"')
+
+    def test_a_time_needs_an_offset_unless_the_machine_runs_on_utc(self):
+        self.cli('mailbox create Q --retain 1h')
+        for zone in 'EST5', 'GMT0BST,M3.5.0/1,M10.5.0':
+            for line in 'publish Q a --at', 'consume Q --from', 'subscription create Q s --from':
+                for time in '2026-01-31 12:00', '2026-01-31':
+                    self.fails(2, 'Z or an offset', line, time, prefix=['env', f'TZ={zone}'])
+        for zone, time in ('UTC0', '2026-01-31'), ('EST5', '2026-01-31 12:00 UTC'), ('EST5', '2026-01-31T12:00-05:00'):
+            self.cli('publish Q a --at', time, prefix=['env', f'TZ={zone}'])
+        self.assertEqual(self.peek(), ['a'] * 3)
 
     def test_help_has_groups_and_begins_with_the_everyday_commands(self):
         groups = re.findall(r'^[A-Z].*:\n((?:  [a-z].*\n)+)', self.cli('--help').stdout, re.M)
@@ -167,7 +204,9 @@ class CommandLine(harness.Case):
                         retain_ms=7 * 86400000, retain_bytes=10 ** 7)
         shown = self.json('mailbox show Q')
         self.assertEqual({key: shown[key] for key in expected}, expected)
-        self.assertIn('means bytes', self.cli('mailbox update Q --ttl 0 --retain 3600').stderr)
+        self.fails(2, '3600B', 'mailbox update Q --retain 3600')
+        self.fails(1, '3600B', 'definitions apply -', input='mailboxes: {%s: {retain: 3600}}' % self.name)
+        self.cli('mailbox update Q --ttl 0 --retain 0')
         self.fails(2, '--ttl', 'mailbox update Q --ttl 30')
 
     def test_typed_times(self):

@@ -32,11 +32,14 @@ class Manners(harness.Case):
             return types.SimpleNamespace(status=reply.status, headers=reply.headers, body=reply.read())
 
     def test_definitions_may_begin_with_a_byte_order_mark(self):
-        text = json.dumps({'queues': [dict(name=self.name, vhost='/', durable=True)]})
-        status, reply = self.cluster['n1'].http('/api/definitions', headers={'Content-Type': 'application/json'},
-                                                data=text.encode('utf-8-sig'))
-        self.assertLess(status, 300, reply)
-        self.assertEqual(self.cluster.json('mailbox show', self.name)['name'], self.name)
+        for encoding in 'utf-8', 'utf-16-le', 'utf-16-be':
+            name = self.name + encoding
+            text = json.dumps({'note': 'a😀' * 30000, 'queues': [dict(name=name, vhost='/', durable=True)]},
+                              ensure_ascii=False)
+            status, reply = self.cluster['n1'].http('/api/definitions', headers={'Content-Type': 'application/json'},
+                                                    data=('\ufeff' + text).encode(encoding))
+            self.assertLess(status, 300, reply)
+            self.assertEqual(self.cluster.json('mailbox show', name)['name'], name)
 
     def test_there_are_no_plugins_with_pages(self):
         node = self.cluster['n1']

@@ -102,6 +102,16 @@ class Logins(harness.Case):
         with self.assertRaisesRegex(harness.Failed, 'exit 2'):
             self.cluster.cli('user key add dots --label k --expires 2099-02-31')
 
+    def test_passwords_as_people_save_them(self):
+        password = 'grüne Wiese am Bach'
+        for encoding in 'utf-8-sig', 'utf-16':
+            self.cluster.cli(f'user create {encoding} --observe --password', input=f'{password}\r\n'.encode(encoding))
+            text = re.sub(r'^user .*', f'user {encoding}', self.cluster.admin.credentials.read_text(), flags=re.M)
+            text = re.sub(r'^secret .*', f'password {password}', text, flags=re.M)
+            self.cluster.cli('mailbox list', user=save(self.cluster, 'saved', text.encode(encoding), 0o600))
+        with self.assertRaisesRegex(harness.Failed, 'save it as UTF-8'):
+            self.cluster.cli('user create unmarked --password', input=password.encode('utf-16-le'))
+
     def test_credentials_as_people_save_them(self):
         text = self.cluster.admin.credentials.read_text()
         spaced = re.sub(r'^(user|secret|cluster) ', r'\1 \t ', text, flags=re.M).replace('\n', ' \n  ')
@@ -151,7 +161,7 @@ class OwnCertificate(harness.Case):
         for key in folder.rglob('*.key'):
             key.chmod(0o640)
         administrators = cls.cluster.secure / 'n1/administrators'
-        administrators.write_bytes(administrators.read_bytes().replace(b'\n', b' \r\n'))
+        administrators.write_bytes(administrators.read_text().replace('\n', ' \r\n').encode('utf-16'))
         cls.node.configure({'tls': {'min_version': '1.2',
                                     'clients': {'certificate': folder / 'chain', 'key': folder / 'chain.key'}}})
         cls.cluster.start()

@@ -1,6 +1,7 @@
 foreach name, uses : {
   'codec': [base],
   'units': [base],
+  'marked_text': [base],
   'helpers': [base],
   'patience': [base],
   'matcher': [expression],
