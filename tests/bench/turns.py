@@ -15,7 +15,7 @@ harness: Any = importlib.import_module('harness')
 
 KINDS = ('native', 'amqp', 'ttl', 'priorities')
 ENDINGS = {'purge': 'mailbox purge q', 'delete': 'mailbox delete q', 'unsubscribe': 'subscription delete q default',
-           'expire': 'mailbox update q --ttl 1s'}
+           'expire': 'mailbox update q --yes --ttl 1s'}
 PRIORITIES = 4
 HOUR_MS = 3_600_000
 PATIENCE_S = 900

@@ -63,7 +63,7 @@ STORY(limits, old_messages_expire_and_are_counted, .nodes = 1) {
     cr_assert_eq(mailbox_number(c, "a", "partitions.0.messages"), 0);
     SHELL(c, 0, "mailroom mailbox create b && mailroom publish b 1 2 3");
     /* All messages are already too old for the new setting, and no new message triggers their expiry. */
-    SHELL(c, 0, "sleep 0.5 && mailroom mailbox update b --ttl 300ms");
+    SHELL(c, 0, "sleep 0.5 && mailroom mailbox update b --yes --ttl 300ms");
     UNTIL(c, subscription_number(c, "b", "expired") == 3);
 }
 

@@ -36,7 +36,7 @@ struct mailbox_usage {
     int64_t rest_ms;
     struct load *live, *added; /* for each partition; NULL until the mailbox is read */
     struct amount letters;     /* the dead letters that arrive in the current check */
-    bool has_live, is_touched;
+    bool has_live, is_touched, is_estimated;
     struct mailbox_usage *next, *next_touched;
 };
 
@@ -159,7 +159,7 @@ static void estimate_live(struct mailbox_usage *t, const struct partition_status
     out->waiting = (struct amount){p->messages, p->bytes - p->uncounted_bytes, p->bytes};
     out->later = p->scheduled ? (struct amount){p->scheduled, others, others} : (struct amount){0};
     out->retained.bytes = p->retained ? others : 0;
-    t->has_live = true;
+    t->has_live = t->is_estimated = true;
 }
 
 static void count_contents(struct check *c, struct mailbox_usage *t) {
@@ -249,7 +249,7 @@ static const char *exceeded_limit(const struct mailbox_usage *t) {
         bool grows = arriving(t, i).messages || (t->has_live && t->added[i].later.messages);
         uint64_t retained = t->live[i].retained.bytes, more = t->added[i].retained.bytes;
         uint64_t bytes = s->limit_ready ? all.bodies : all.bytes;
-        if (s->retain_bytes && retained && more && retained + more > s->retain_bytes)
+        if (s->retain_bytes && (retained || t->is_estimated) && more && retained + more > s->retain_bytes)
             return "retain";
         if (!settings_drop_oldest(s) || !grows)
             continue;

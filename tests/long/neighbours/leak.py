@@ -115,7 +115,7 @@ class Leaker:
             raise harness.Failed('a consumer got a wrong message')
 
     def delete(self):
-        self.cluster.cli(f'--timeout {tenant.PATIENCE}s vhost delete {tenant.VHOST}', timeout=tenant.PATIENCE)
+        self.cluster.cli(f'--timeout {tenant.PATIENCE}s vhost delete {tenant.VHOST} --yes', timeout=tenant.PATIENCE)
 
     def steps(self):
         return self.limit, self.messages, self.definitions, self.connections, self.check, self.delete

@@ -209,20 +209,7 @@ class Files(harness.Case):
         self.assertEqual(misspelt.stderr.count('"prority" is unknown'), 1)
         self.cluster.cli('subscription delete', self.name, 'default')
         refused = self.cluster.cli('mailbox import', self.name, input=export, check=False)
-        self.assertEqual((refused.returncode, 'stores nothing' in refused.stderr), (1, True))
-
-    def test_import_warns_if_drop_oldest_removes_messages(self):
-        def warnings(name, count):
-            return self.cluster.cli('mailbox import', name, input='{"key": "a", "body": ""}\n' * count).stderr
-
-        self.cluster.cli('mailbox create pushed_out')
-        for name, options in ('drops', ''), ('forwards', '--dead-letter pushed_out --dead-letter-on overflow'):
-            self.cluster.cli(f'mailbox create {name} --route key --partitions 4 --max-messages 40 '
-                             f'--overflow drop-oldest {options}')
-            self.assertEqual(warnings(name, 10), '')
-            self.assertIn('has removed messages during the import', warnings(name, 20))
-        self.cluster.cli('mailbox purge drops')
-        self.assertEqual(warnings('drops', 10), '', 'earlier drops are no reason')
+        self.assertEqual((refused.returncode, 'neither retention nor a subscription' in refused.stderr), (1, True))
 
     def test_list_marks_mailboxes_that_cannot_be_exported(self):
         with self.cluster['n1'].pika() as connection:

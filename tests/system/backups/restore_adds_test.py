@@ -284,10 +284,10 @@ class OneNode(harness.Case):
         self.cluster.cli('policy set retry ^q --dead-letter z --dead-letter-on expired')
         publish(self.cluster, 'q', 2)
         self.back_up_and_delete('q')
-        self.cluster.cli('policy delete retry')
+        self.cluster.cli('policy delete retry --yes')
         self.refused('q: left out.*policy retry', '--mailbox q')
         self.assertIn("mailbox q: policy '' to 'retry'", self.warnings())
-        self.cluster.cli('policy delete retry')
+        self.cluster.cli('policy delete retry --yes')
         self.assertEqual(len(waiting(self.cluster, 'q')), 2)
 
     def test_changes_to_what_exists_are_named(self):
@@ -298,7 +298,7 @@ class OneNode(harness.Case):
 
     def test_a_virtual_host_and_its_limits(self):
         self.define('{q: }')
-        self.addCleanup(self.cluster.cli, 'vhost delete v')
+        self.addCleanup(self.cluster.cli, 'vhost delete v --yes')
         for line in ('vhost create v --max-queues 2 --max-messages 9', '--vhost v mailbox create a',
                      '--vhost v mailbox create b@c', '--vhost v publish b@c job', 'publish q job',
                      '--vhost v exchange bind amq.fanout a', f'backup {self.name}'):
@@ -359,7 +359,7 @@ class Permissions(harness.Case):
             cluster.cli(f'user permit {name} .* .* .* --vhost {host}')
         cluster.cli('--vhost shop mailbox create orders')
         self.assertIn('all virtual hosts', cluster.cli('--vhost shop backup saved').stderr)
-        cluster.cli('vhost delete shop')
+        cluster.cli('vhost delete shop --yes')
         self.assertEqual(re.findall(r'permissions of user (\w+)', cluster.cli('--vhost shop restore saved').stderr),
                          ['app'])
 

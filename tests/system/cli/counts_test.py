@@ -27,7 +27,7 @@ class Counts(harness.Case):
         heading, row = rows_of(self.cluster, '--vhost shop mailbox list').values()
         self.assertEqual(heading[6:], ['VHOST', 'QUEUE', 'READY', 'UNACKED', 'DELAYED'])
         self.assertEqual(row[6:], ['shop', f'a{self.name}b', '1', '0', '0'])
-        self.do('vhost delete shop')
+        self.do('vhost delete shop --yes')
 
     def test_show_adds_up_the_partitions(self):
         text = self.do('mailbox create @ --partitions 3', 'subscription create @ audit', 'publish @ job --count 30',

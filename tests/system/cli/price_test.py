@@ -52,7 +52,7 @@ class Commands(Case):
         self.assertRegex(shown, r"catalog: would remove 95 stored messages\n(  .*\n)*  max-messages '0' to '5'")
         self.assertIn('mailbox log: would lose no message', shown)
         self.assertEqual(self.stored('catalog'), 100)
-        result = self.cluster.cli(line)
+        result = self.cluster.cli(line, '--yes')
         self.assertEqual(result.stdout, '')
         self.assertIn('catalog: this removes 95 stored messages', result.stderr)
         self.await_stored('catalog', 5)
@@ -72,10 +72,13 @@ class Commands(Case):
         self.assertEqual(self.on_terminal(f'{update} 11', b'n'), (0, False))
         self.assertEqual(self.on_terminal(f'{update} 9', b'y'), (0, True))
         self.assertEqual(self.on_terminal(f'{update} 8 --yes', b'n'), (0, False))
-        self.assertEqual(self.on_terminal(f'{update} 7 --json', b'n'), (0, False))
-        self.assertEqual(self.on_terminal(f'{update} 6', b'n', stdin=subprocess.DEVNULL), (0, False))
-        self.assertEqual(self.on_terminal(f'{update} 5', b'n', stdout=subprocess.DEVNULL), (0, False))
-        self.await_stored('asked', 5)
+        self.assertEqual(self.on_terminal(f'{update} 7 --accept-loss', b'n'), (0, False))
+        self.assertEqual(self.on_terminal(f'{update} 6 --json', b'y'), (1, False))
+        self.assertEqual(self.on_terminal(f'{update} 6', b'y', stdin=subprocess.DEVNULL), (1, False))
+        self.assertEqual(self.on_terminal(f'{update} 6', b'y', stdout=subprocess.DEVNULL), (1, False))
+        self.await_stored('asked', 7)
+        for line in 'mailbox purge asked', 'subscription delete asked default', 'mailbox delete asked':
+            self.assertEqual(self.on_terminal(line, b'n'), (0, False))
 
     def test_dead_letters_that_would_lose_their_target(self):
         self.cluster.cli('policy set target ^dying --dead-letter-exchange missing')
@@ -83,7 +86,7 @@ class Commands(Case):
         harness.until(lambda: self.price('policy delete target')['removed'] == 10)
         line = 'policy set longer ^dying --priority 1 --max-messages 1000'
         self.assertEqual(self.price(line)['removed'], 10)
-        self.cluster.cli(line)
+        self.cluster.cli(line, '--yes')
         self.await_stored('dying', 0)
 
     def test_dead_letters_that_would_lose_their_strategy(self):
@@ -138,7 +141,7 @@ class Commands(Case):
         self.queue('astray', 10, message_ttl=1, dead_letter_exchange='absent')
         line = 'mailbox update astray --dead-letter-exchange amq.topic --dead-letter-key typo'
         harness.until(lambda: self.price(line)['removed'] == 10)
-        self.cluster.cli(line)
+        self.cluster.cli(line, '--yes')
         self.await_stored('astray', 0)
 
     def test_dead_letters_are_followed_to_their_target(self):
@@ -183,7 +186,7 @@ class Commands(Case):
             self.assertEqual(self.price(f'mailbox update vh.old.q --retain {retain}')['removed'], removed)
         self.assertEqual(self.on_terminal('vhost delete old', b'no'), (1, True))
         self.assertEqual(self.price('vhost delete old')['removed'], 12)
-        self.assertIn('removes 12 stored messages', cli('vhost delete old').stderr)
+        self.assertIn('removes 12 stored messages', cli('vhost delete old --yes').stderr)
         harness.until(lambda: 'deleting the mailbox removes' in cli('events').stdout)
 
     def test_a_dry_run_fails_only_where_the_change_would(self):
@@ -208,7 +211,7 @@ class Commands(Case):
               - {name: routed, pattern: ^routed, definition: {max-length: 5}, dead-letter-exchange: overflow}
             mailboxes: {guarded: {overflow: [reject]}, spilled: {}}
             exchanges: {overflow: {type: fanout, bindings: [{mailbox: spilled}]}}'''
-        price = self.cluster.json('definitions apply -', input=file)['price']
+        price = self.cluster.json('definitions apply - --yes', input=file)['price']
         self.assertEqual([(one['removed'], one['dead_letters']) for one in price['mailboxes']], [(0, 0), (15, 15)])
         self.await_stored('spilled', 15)
         self.assertEqual(self.stored('guarded'), 20)
@@ -271,7 +274,7 @@ class Drawn(Case):
                 settings[one['mailbox']].update({change['setting']: change['to'] for change in one['settings']})
                 stored[one['mailbox']] -= one['removed']
                 removed += one['removed']
-            self.cluster.cli(line, check=False)
+            self.cluster.cli(line, '--yes', check=False)
             for name in queues:
                 expected = {key: value for key, value in settings[name].items() if value not in ('', '0', '0s', '0B')}
                 self.assertEqual(self.in_force(name), expected, line)
@@ -288,7 +291,8 @@ class Obstacles(Case):
         user, line = cluster.user('owner', '--manage q'), 'mailbox update q --overflow drop-oldest'
         self.assertEqual(self.price(line, user=user)['removed'], 6)
         cluster.leader('q').kill()
-        self.assertIn('may remove messages that cannot be counted', cluster.cli(line).stderr)
+        self.assertIn('may remove messages that cannot be counted', cluster.cli(line, check=False).stderr)
+        self.assertIn('may remove messages that cannot be counted', cluster.cli(line, '--yes').stderr)
 
 
 if __name__ == '__main__':

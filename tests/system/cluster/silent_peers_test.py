@@ -81,7 +81,7 @@ class Silent(Case):
             node.cli('publish', name, 'held')
             channel.basic_consume(name, lambda *_: None)
             until(lambda: self.subscription(name)['leased'], 'the delivery')
-        node.cli('mailbox update --expires 5s', names[2])
+        node.cli('mailbox update --yes --expires 5s', names[2])
 
         def epoch(name):
             return cluster.json('mailbox show', name)['partitions'][0]['epoch']

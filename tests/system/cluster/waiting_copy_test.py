@@ -75,7 +75,7 @@ class WaitingCopy(harness.Case):
         for site in sites.east, sites.west:
             until(lambda: re.search(r'node n2 lacks \d+ MiB', site.cli('site status').stdout), 'the warning')
         harness.allow('n2 events/0 erased')  # the standby may need the room of its outdated copy
-        sites.east.cli('mailbox update events --retain 4MiB')
+        sites.east.cli('mailbox update events --yes --retain 4MiB')
         sites.await_state('following')
         until(lambda: 'lacks' not in sites.east.cli('site status').stdout, 'no warning')
 

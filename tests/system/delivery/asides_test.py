@@ -92,7 +92,7 @@ class Keeping(Steps):
         self.do('mailbox create @')
         self.give_up(self.name, 'kept')
         self.expect(self.aside, ['kept'])
-        self.do('mailbox delete @', 'mailbox update @.aside --expires 300ms',
+        self.do('mailbox delete @', 'mailbox update @.aside --yes --expires 300ms',
                 'mailbox create @.clock --expires 1500ms')
         until(lambda: f'{self.name}.clock' not in self.names(), 'several such times')
         self.assertEqual(harness.bodies(self.cluster.consume(self.aside, 1)), ['kept'])

@@ -130,7 +130,7 @@ class Limits(harness.Case):
         earlier = self.connect('j')
         earlier.call(spec.Queue.Declare(queue='q', durable=True))
         self.publish_until_blocked(earlier, '', 'q', body=b'earlier')
-        self.cluster.cli('vhost delete j')
+        self.cluster.cli('vhost delete j --yes')
         self.assertRaisesRegex(harness.Failed, '320', self.await_confirm, earlier)
         later = self.connect('j')
         later.call(spec.Queue.Declare(queue='q', durable=True))

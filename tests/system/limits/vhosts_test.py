@@ -172,7 +172,7 @@ class Alone(harness.Case):
         connection = cluster['n1'].proton(virtual_host='vhost:a')
         with self.assertRaisesRegex(proton.utils.LinkDetached, 'resource-limit-exceeded'):
             connection.create_receiver(None, dynamic=True)
-        for line in ('vhost delete a', 'vhost delete empty', 'restore saved'):
+        for line in ('vhost delete a --yes', 'vhost delete empty', 'restore saved'):
             cluster.cli(line)
         with self.assertRaisesRegex(proton.ConnectionException, 'is deleted'):
             connection.wait(lambda: False)

@@ -29,7 +29,7 @@ vhost create passing --max-queues 1
 mailbox create vh.passing.log --stream
 publish vh.passing.log x
 consume vh.passing.log --from first --count 1
-vhost delete passing
+vhost delete passing --yes
 """
 
 

@@ -29,7 +29,7 @@ class Queues(upgrading.Case):
         cluster = self.old_cluster(earlier.V0_2)
         declare(cluster, 'q', {'x-overflow': 'reject-publish'})
         stop_all_and_run(cluster)
-        cluster.cli('policy set cap ^q --max-messages 1')
+        cluster.cli('policy set cap ^q --yes --max-messages 1')
         declare(cluster, 'q', {'x-overflow': 'reject-publish'})
         channel = self.enterContext(cluster['n1'].pika()).channel()
         channel.confirm_delivery()
@@ -47,7 +47,7 @@ class Queues(upgrading.Case):
             for _ in range(300):
                 channel.basic_publish('', 'filled', 'x' * 100)
         stop_all_and_run(cluster)
-        cluster.cli('policy set cap filled --max-bytes 10000 --overflow drop-oldest')
+        cluster.cli('policy set cap filled --yes --max-bytes 10000 --overflow drop-oldest')
 
         def ready():
             return cluster.json('mailbox show filled')['partitions'][0]['subscriptions'][0]['ready']
@@ -61,7 +61,7 @@ class Queues(upgrading.Case):
         def shown():
             mailbox = cluster.json('mailbox show old')
             return mailbox['overflow'], mailbox['dead_letter_on']
-        cluster.cli('policy set cap . --max-messages 3 --dead-letter-exchange amq.fanout')
+        cluster.cli('policy set cap . --yes --max-messages 3 --dead-letter-exchange amq.fanout')
         declare(cluster, 'old', too_long_to_store)
         stop_all_and_run(cluster)
         finish(cluster)

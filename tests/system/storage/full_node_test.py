@@ -61,7 +61,7 @@ class FullNode(harness.Case):
         node = self.node_with_backlog('--stream --retain 40MiB')
         small_disks.fill(node)
         until(lambda: node.metric('mailroom_disk_full') == 2, 'both shards to notice')
-        node.cli('mailbox update large --retain 2MiB')
+        node.cli('mailbox update large --yes --retain 2MiB')
         self.expect_recovery(node)
 
     @punches_holes

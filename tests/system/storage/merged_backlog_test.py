@@ -112,7 +112,7 @@ class LaterLimits(Backlog):
         self.fill()
         half = self.partition()['bytes'] // 2
         self.merge()
-        self.do(f'mailbox update q --max-bytes {half} --overflow drop-oldest')
+        self.do(f'mailbox update q --yes --max-bytes {half} --overflow drop-oldest')
         merged.publish(self.cluster, 'q', COUNT, COUNT + 1)
         until(lambda: self.partition()['bytes'] <= half, 'the drops')
         kept = self.partition()['messages']
@@ -126,7 +126,7 @@ class LaterLimits(Backlog):
         merged.publish(self.cluster, 'q')
         self.merge()
         kept = merged.bodies(BATCH + 77)
-        self.do(f'policy set cap ^q$ --max-bytes {sum(map(len, kept))} --overflow drop-oldest')
+        self.do(f'policy set cap ^q$ --yes --max-bytes {sum(map(len, kept))} --overflow drop-oldest')
         until(lambda: self.partition()['messages'] <= len(kept), 'the drops')
         self.expect_rest(kept)
 
@@ -139,7 +139,7 @@ class LaterLimits(Backlog):
         born = [datetime.fromisoformat(message['time']).timestamp() for message in self.peek()]
         ttl_s = time.time() - born[older] + pause_s - 0.5
         self.do('mailbox create dead',
-                f'mailbox update q --ttl {ttl_s * 1000:.0f}ms --dead-letter dead --dead-letter-on expired')
+                f'mailbox update q --yes --ttl {ttl_s * 1000:.0f}ms --dead-letter dead --dead-letter-on expired')
         letters = self.cluster.consume('dead', COUNT)
         self.assertEqual(bodies(letters), merged.bodies())
         late = [datetime.fromisoformat(letter['time']).timestamp() - at - ttl_s for letter, at in zip(letters, born)]

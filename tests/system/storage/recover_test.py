@@ -262,7 +262,7 @@ class UnreadableBatches(Damage):
         time.sleep(11)  # a subscription counts as standing after 10 s, and nothing announces that
         self.assertNotIn('other replicas', self.do('explain q', check=False).stdout)
         harness.end(consumer)
-        self.do('mailbox update q --ttl 1s --dead-letter other --dead-letter-on expired')
+        self.do('mailbox update q --yes --ttl 1s --dead-letter other --dead-letter-on expired')
         self.await_output('explain q', 'They wait until the unreadable messages of this mailbox')
 
     def check_single_node(self, **options):

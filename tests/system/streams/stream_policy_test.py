@@ -123,7 +123,7 @@ class Rules(Case):
         for user in None, self.cluster.user('manager', f'--manage {self.name}'):
             self.assertNotIn('retain', self.do('mailbox update @ --ack-timeout 9s --dry-run', user=user).stdout)
         self.assert_whole(self.name)
-        self.assertIn(f'removes {removed} stored messages', self.do('policy delete @').stderr)
+        self.assertIn(f'removes {removed} stored messages', self.do('policy delete @ --yes').stderr)
         harness.until(lambda: self.kept(self.name) == COUNT - removed)
 
     def test_options_keep_their_rule(self):
