@@ -56,13 +56,13 @@ static bool check_values(struct document *d, size_t count) {
 }
 
 #ifdef HAVE_YAML
-/* It starts with { and then with a quote, a comment or another {. YAML is rarely written like that. */
+/* It starts with a comment of C, or with { and then a quote, a comment or another {. YAML rarely does. */
 static bool looks_like_json(const char *text, size_t size) {
     char first[2] = "";
     for (size_t i = 0, count = 0; i < size && count < sizeof first; i++)
         if (!isspace((unsigned char)text[i]))
             first[count++] = text[i];
-    return first[0] == '{' && (first[1] == '"' || first[1] == '/' || first[1] == '{');
+    return first[0] == '/' || (first[0] == '{' && first[1] && strchr("\"/{", first[1]));
 }
 
 static void parse_yaml(struct document *d, const char *text, size_t size, const json_error_t *as_json) {

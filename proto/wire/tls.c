@@ -94,7 +94,7 @@ static enum err load(struct tls_keys *keys, const struct tls_texts *texts, struc
         rv = gnutls_certificate_set_x509_system_trust(keys->credentials);
     }
     if (rv <= 0)
-        return err_set(detail, ERR_INVALID, "no authority's certificate found: %s",
+        return err_set(detail, ERR_INVALID, "no authority's certificate found, as in ca.crt: %s",
                        rv ? gnutls_strerror(rv) : "expected PEM text");
     if (!texts->certificate)
         return ERR_OK;

@@ -105,7 +105,8 @@ static bool parse_line(struct reader *r) {
     if (!r->object && strstr(in->data, "}\r"))
         return fail(r, MR_EINVALID, "%s", INPUT_ONLY_CR);
     if (!r->object)
-        return fail(r, MR_EINVALID, "truncated or damaged, expected one JSON object in each line: %s",
+        return fail(r, MR_EINVALID, "%s, expected one JSON object in each line: %s",
+                    (size_t)error.position < in->size ? "not JSON, or damaged" : "truncated or damaged",
                     error.text);
     json_t *n = json_object_get(r->object, "n"), *last = json_object_get(r->object, "last");
     json_int_t number = json_integer_value(n), previous = r->previous;

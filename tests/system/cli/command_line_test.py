@@ -133,7 +133,8 @@ class CommandLine(harness.Case):
     def test_an_import_names_what_is_wrong_with_its_form(self):
         self.cli('mailbox create Q')
         for text, cause in ((b'[{"body":"a"}]', "jq -c '.[]'"), (b'[\n{"body":"a"}\n]', "jq -c '.[]'"),
-                            (b'{\n"body":"a"\n}', 'jq -c .'), (b'{"body":"a"}\r{"body":"b"}\r', 'carriage return')):
+                            (b'{\n"body":"a"\n}', 'jq -c .'), (b'{"body":"a"}\r{"body":"b"}\r', 'carriage return'),
+                            (b'// saved by hand\n', 'not JSON')):
             self.fails(1, cause, 'mailbox import Q', input=text)
 
     def test_syntax_errors_show_no_password(self):
@@ -141,6 +142,9 @@ class CommandLine(harness.Case):
                      'users: {a: {password: !hunter2 }}', 'users: {a: {password:hunter2}}',
                      'users: {a: {password: correct-horse-battery,hunter2}}'):
             self.assertNotIn('hunter2', self.fails(1, 'line 1', 'definitions apply -', input=text).stderr)
+
+    def test_a_comment_before_json_is_no_fault_of_indenting(self):
+        self.fails(1, 'line 1: not valid JSON', 'definitions apply -', input='// note\n{\n"queues": []\n}')
 
     def test_a_flag_that_would_do_nothing_is_refused(self):
         text = 'queues: [{name: %s, vhost: /, arguments: {x-single-active-consumer: %%s}}]' % self.name

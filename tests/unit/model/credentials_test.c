@@ -49,7 +49,7 @@ Test(credentials, errors_name_their_cause) {
                                            {"", "no line 'cluster"},
                                            {"cluster a\npassword b", "no line 'user"},
                                            {"cluster a\nuser b\nsecret c\npassword d", "one of them"},
-                                           {"\xff\xfexy", "UTF-8"}};
+                                           {"\xff\xfexyz", "UTF-8"}};
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         struct credentials_file f;
         struct err_detail why = {0};
