@@ -172,10 +172,10 @@ const struct vhost *metadata_vhost(const struct metadata *m, const char *stored_
 const struct vhost *metadata_vhost_deleting(const struct metadata *m); /* one of them; NULL: none */
 uint64_t metadata_vhost_queues(const struct metadata *m, const char *stored_name);
 uint64_t metadata_vhost_bindings(const struct metadata *m, const char *stored_name);
-/* Whether hosts with limits get only a share (model/vhost_share.h): the cluster has several hosts.
+/* Whether a host gets only a share (model/vhost_share.h) of what is declared: the cluster has several hosts.
  * The host "/" cannot be deleted, so it counts only while it has a mailbox or an exchange. */
 bool metadata_has_shares(const struct metadata *m);
-bool metadata_vhost_has_share(const struct metadata *m, const char *stored_name);
+bool metadata_shares_backlog(const struct metadata *m); /* several hosts have mailboxes */
 /* As metadata_mailbox_next, within one host. */
 const struct metadata_mailbox *metadata_mailbox_next_in(const struct metadata *m, const char *stored_name,
                                                         uint64_t after);

@@ -110,12 +110,8 @@ bool metadata_has_shares(const struct metadata *m) {
     return hosts > 1;
 }
 
-bool metadata_vhost_has_share(const struct metadata *m, const char *stored_name) {
-    const struct vhost *v = metadata_vhost(m, stored_name);
-    for (int i = 0; v && i < VHOST_LIMITS; i++)
-        if (v->limits[i] != VHOST_UNLIMITED)
-            return metadata_has_shares(m);
-    return false;
+bool metadata_shares_backlog(const struct metadata *m) {
+    return HASH_COUNT(m->contents) > 1;
 }
 
 /* ---- emptying a host ---- */

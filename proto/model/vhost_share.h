@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * The share that a virtual host with limits gets of something that all hosts use: a node's backlog memory,
+ * The share that a virtual host gets of something that all hosts use: a node's backlog memory,
  * its partitions, or the table of exchanges.
  *
  * A sixteenth is a reserve. Of the rest, a host gets four fifths of what the other hosts leave, so at most

@@ -61,12 +61,6 @@ void partial_slow_path(struct sim *s) {
     }
 }
 
-/* The clients' mailboxes are in the host "/". */
-static void set_share(struct shard *shard, bool has_share) {
-    Mr__VhostStored *host = NEW(vhost_stored, .prefix = (char *)"", .has_share = has_share);
-    shares_take_limits(shard, NEW(stored_sums, .vhosts = &host, .n_vhosts = 1));
-}
-
 bool partial_lacks_memory(const struct process *p) {
     return p->up && p->memory_taken_in == p->incarnation + 1;
 }
@@ -77,7 +71,7 @@ void partial_free_memory(struct process *p) {
     struct budget *b = &p->shard->shard.budget;
     p->memory_taken_in = 0;
     budget_set(b, b->limit, b->shards);
-    set_share(&p->shard->shard, false);
+    shares_apply(&p->shard->shard, false);
     process_schedule_turn(p);
 }
 
@@ -104,7 +98,7 @@ void partial_memory_full(struct sim *s) {
         return;
     struct shard *shard = &p->shard->shard;
     shard->budget.backlog_limit = budget_node_backlog(&shard->budget) + SPARE_BYTES;
-    set_share(shard, true);
+    shares_apply(shard, true);
 }
 
 void partial_fill_memory(struct process *p) {

@@ -37,7 +37,8 @@ static bool exceeds_share(uint64_t own, uint64_t total, uint64_t capacity) {
 
 /* The name of the host if it has a share; otherwise NULL. */
 static const char *host_with_share(const struct metadata *m, const char *stored_name) {
-    return metadata_vhost_has_share(m, stored_name) ? metadata_vhost(m, stored_name)->name : NULL;
+    const struct vhost *host = metadata_vhost(m, stored_name);
+    return host && metadata_has_shares(m) ? host->name : NULL;
 }
 
 /* ---- exchanges and bindings ---- */
@@ -194,7 +195,7 @@ static enum err check_subscription(struct controller *c, const struct command *c
                                    struct err_detail *detail) {
     const struct metadata *m = c->metadata;
     const struct metadata_mailbox *b = metadata_mailbox_named(m, create->subscription.mailbox);
-    if (!b || !metadata_vhost_has_share(m, b->name) || !is_further_subscription(b, create->subscription.name))
+    if (!b || !host_with_share(m, b->name) || !is_further_subscription(b, create->subscription.name))
         return ERR_OK;
     const struct vhost *host = metadata_vhost(m, b->name);
     size_t ids = metadata_nodes_count(m) + 1;

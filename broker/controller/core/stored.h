@@ -26,7 +26,7 @@ struct stored_sums {
     size_t awaited;
     usec_t complete_at; /* without the rest, which may have no leader */
     bool complete;
-    bool has_shares; /* metadata_has_shares, as the shards know it */
+    bool has_shares; /* metadata_shares_backlog, as the shards know it */
 };
 
 struct stored_sum stored_in_vhost(const struct controller *c, const char *prefix);

@@ -136,15 +136,14 @@ bool peers_memory_full(const struct hosted_partition *h) {
     return h->shard->budget.full || full_nodes_in_the_way(h).memory_full;
 }
 
-/* Large histories leave a quarter to the other mailboxes. Hosts with a share follow this rule within their
- * shares, so here it concerns only the memory that they leave. */
+/* Large histories leave a quarter to the other mailboxes. Several hosts follow this rule within their
+ * shares instead. */
 static bool histories_reach(const struct shard *s, unsigned percent) {
     const struct budget *b = &s->budget;
     uint64_t quarter = b->backlog_limit * percent / 100 / 4;
-    if (!b->limit || MUTATED(memory_not_limited))
+    if (!b->limit || s->shares.apply || MUTATED(memory_not_limited))
         return false;
-    return b->history_bytes > quarter / b->shards + s->shares.limited_history_bytes &&
-           budget_node_backlog(b) > 3 * quarter + s->shares.limited_bytes / 4;
+    return b->history_bytes > quarter / b->shards && budget_node_backlog(b) > 3 * quarter;
 }
 
 bool histories_are_full(const struct shard *s) {

@@ -12,8 +12,8 @@
 #include "shard/core/core.h"
 
 enum {
-    FINE_STEPS = 1024,  /* the node knows the sum of a host with a share to this part of the backlog limit, */
-    COARSE_STEPS = 64,  /* and all other sums to this part */
+    FINE_STEPS = 1024,  /* the node knows each host's sum to this part of the backlog limit, */
+    COARSE_STEPS = 64,  /* or to this part while no host can be near its share */
     OVERSHOOT_PART = 4, /* of the backlog limit: the most that shares.overshoot_bytes can be */
     LIST_ITEMS_MAX = 4096
 };
@@ -25,8 +25,7 @@ struct vhost_account {
     uint64_t reported_bytes, reported_history_bytes; /* of `shard`, as the siblings know them */
     uint64_t announced_bytes;                        /* of `node`, as all peers know it during a shortage */
     size_t partitions;                               /* that point here */
-    bool has_share;
-    bool is_logged; /* its current shortage */
+    bool is_logged;                                  /* its current shortage */
     UT_hash_handle hh;
 };
 
@@ -103,18 +102,21 @@ static struct vhost_account *account_of(struct shares *all, const char *stored_n
 }
 
 static void forget_if_unused(struct shares *all, struct vhost_account *a) {
-    if (a->partitions || a->has_share || a->node.stored_bytes || a->node.state)
+    if (a->partitions || a->node.stored_bytes || a->node.state)
         return;
     HASH_DEL(all->accounts, a);
     free(a);
 }
 
-static uint64_t step_bytes(const struct budget *b, const struct vhost_account *a) {
-    return b->backlog_limit / (a->has_share ? FINE_STEPS : COARSE_STEPS) / b->shards;
+/* No host reaches a state of shortage before half of the backlog is used. */
+static uint64_t step_bytes(const struct shard *s) {
+    const struct budget *b = &s->budget;
+    bool is_near = s->shares.apply && budget_is_half_full(b);
+    return b->backlog_limit / (is_near ? FINE_STEPS : COARSE_STEPS) / b->shards;
 }
 
-static bool has_drifted(const struct budget *b, const struct vhost_account *a) {
-    uint64_t step = step_bytes(b, a);
+static bool has_drifted(const struct shard *s, const struct vhost_account *a) {
+    uint64_t step = step_bytes(s);
     return distance(used_bytes(&a->shard), a->reported_bytes) > step ||
            distance(a->shard.history_bytes, a->reported_history_bytes) > step;
 }
@@ -129,7 +131,7 @@ void shares_count(struct hosted_partition *h, const struct partition_memory *now
     a->shard.stored_bytes += now->backlog_bytes - h->memory.backlog_bytes;
     a->shard.history_bytes += now->history_bytes - h->memory.history_bytes;
     a->shard.id_bytes += now->id_bytes - h->memory.id_bytes;
-    if (s->budget.limit && has_drifted(&s->budget, a))
+    if (s->budget.limit && has_drifted(s, a))
         s->shares.review_due = true;
     if (h->partition)
         return;
@@ -138,17 +140,9 @@ void shares_count(struct hosted_partition *h, const struct partition_memory *now
     forget_if_unused(&s->shares, a);
 }
 
-void shares_take_limits(struct shard *s, const Mr__StoredSums *m) {
-    struct shares *all = &s->shares;
-    for (struct vhost_account *a = m->all ? all->accounts : NULL; a; a = a->hh.next)
-        a->has_share = false;
-    all->review_due |= m->all;
-    for (size_t i = 0; i < m->n_vhosts; i++) {
-        struct vhost_account *a = account_of(all, m->vhosts[i]->prefix);
-        all->review_due |= a->has_share != (bool)m->vhosts[i]->has_share;
-        a->has_share = m->vhosts[i]->has_share;
-        forget_if_unused(all, a);
-    }
+void shares_apply(struct shard *s, bool apply) {
+    s->shares.review_due |= s->shares.apply != apply;
+    s->shares.apply = apply;
 }
 
 static bool has_other_states(const struct vhost_list *known, const Mr__DiskState *m) {
@@ -191,12 +185,12 @@ void shares_free(struct shard *s) {
 static void report_holdings(struct shard *s) {
     struct shares *all = &s->shares;
     for (struct vhost_account *a = all->accounts; a; a = a->hh.next) {
-        if (has_drifted(&s->budget, a)) {
+        if (has_drifted(s, a)) {
             all->tell_siblings = true;
             a->reported_bytes = used_bytes(&a->shard);
             a->reported_history_bytes = a->shard.history_bytes;
         }
-        if (used_bytes(&a->shard) > step_bytes(&s->budget, a))
+        if (used_bytes(&a->shard) > step_bytes(s))
             list_add(&all->report.holdings, &a->shard);
     }
 }
@@ -264,10 +258,8 @@ static void review_account(struct shard *s, struct vhost_account *a) {
     Mr__VhostMemory *m = &a->node;
     m->exchange_bytes = exchange_bytes(s, a->prefix);
     m->others_bytes = excess(all->node_bytes, used_bytes(m));
-    if (a->has_share) {
+    if (all->apply) {
         m->share_bytes = vhost_share(all->backlog_limit, m->others_bytes);
-        all->limited_bytes += used_bytes(m);
-        all->limited_history_bytes += a->shard.history_bytes;
         all->overshoot_bytes += overshoot_bytes(all, m);
     }
     enum share_state state = next_state(m, all->backlog_limit);
@@ -306,7 +298,7 @@ void shares_review(struct shard *s) {
     all->was_full = b->full;
     all->backlog_limit = b->backlog_limit;
     all->node_bytes = budget_node_backlog(b);
-    all->limited_bytes = all->limited_history_bytes = all->overshoot_bytes = 0;
+    all->overshoot_bytes = 0;
     report_clear(&all->report);
     report_holdings(s);
     sum_node(s);
@@ -343,7 +335,7 @@ static uint32_t percent_of(const Mr__VhostMemory *m, uint64_t backlog_limit) {
 void shares_each_percent(struct shard *s, void (*take)(void *ctx, const Mr__VhostMemory *m, uint32_t percent),
                          void *ctx) {
     for (const struct vhost_account *a = s->shares.accounts; a; a = a->hh.next)
-        if (a->has_share)
+        if (a->node.share_bytes)
             take(ctx, &a->node, percent_of(&a->node, s->shares.backlog_limit));
 }
 

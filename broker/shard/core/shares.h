@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * The backlog memory (budget.h) that each virtual host takes on this node. A host with limits gets only a
- * share (model/vhost_share.h), so that its publishers wait before the backlog is full for everybody.
+ * The backlog memory (budget.h) that each virtual host takes on this node. While several hosts have
+ * mailboxes, each gets only a share (model/vhost_share.h), so that its publishers wait before the backlog is
+ * full for everybody.
  *
  * A host holds the memory of its replicas in all shards of the node, and of its exchanges and bindings. Each
  * shard reports its sums to its siblings, and the hosts that lack memory to all peers (DISK_STATE). A leader
@@ -39,6 +40,7 @@ struct share_report { /* see DiskState */
 struct shares {
     struct vhost_account *accounts; /* by prefix */
     uint64_t message_bytes_max;     /* limits.message; set by the process */
+    bool apply;                     /* several hosts have mailboxes */
     struct share_report report;
     bool tell_siblings, tell_all; /* the report has changed; budget.c sends it */
     bool review_due;
@@ -47,16 +49,14 @@ struct shares {
     /* At the last review: */
     uint64_t node_bytes, backlog_limit;
     bool was_full;
-    uint64_t limited_bytes;         /* of all hosts with a share, on the node */
-    uint64_t limited_history_bytes; /* of their histories, in this shard */
-    uint64_t overshoot_bytes;       /* part of limited_bytes that does not count against other hosts */
+    uint64_t overshoot_bytes; /* the part of node_bytes that does not count against other hosts */
 };
 
 /* Call before h->memory becomes *now. */
 void shares_count(struct hosted_partition *h, const struct partition_memory *now);
 /* Brings the hosts' states and the report up to date. It does nothing after small changes. */
 void shares_review(struct shard *s);
-void shares_take_limits(struct shard *s, const Mr__StoredSums *m);
+void shares_apply(struct shard *s, bool apply);
 void shares_received(struct shard *s, struct peer *p, const Mr__DiskState *m); /* NULL: its link has ended */
 void shares_forget_peer(struct shard *s, struct peer *p);
 void shares_free(struct shard *s);

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 # tests/run: slow
-"""A virtual host with limits gets only a share of the backlog, of the table of exchanges and of the partitions."""
+"""Among several, a virtual host gets only a share of the backlog, of the table of exchanges and of the partitions."""
 
 import itertools
 import signal
@@ -19,10 +19,10 @@ LARGEST = 4 * MIB - 1000
 
 class Tenants(harness.Case):
     def begin(self, *hosts, count=1, config=SMALL):
-        """The hosts a1, a2, ... and a have a limit that is never reached."""
+        """No host has a limit. Each has a mailbox, which stays empty."""
         self.cluster = self.start(count, config)
         for host in hosts:
-            self.do(f'vhost create {host}' + (' --max-bytes 2GiB' if host[0] == 'a' else ''))
+            self.do(f'mailbox create vh.{host}.idle')
 
     def connect(self, vhost):
         node = self.cluster['n1']
@@ -98,36 +98,41 @@ class Backlog(Tenants):
 
     def test_the_only_host_gets_everything_until_another_comes(self):
         self.begin('a')
-        self.do('mailbox create vh.a.q --durability none')
+        self.do('vhost create empty', 'mailbox create vh.a.q --durability none')
         reason, part = self.fill('vh.a.q')
         self.assertEqual(reason, 'memory-full')
         self.assertGreater(part, 0.99)
-        self.expect_working('/')
+        self.assertRegex(self.finding('vh.a.q')['text'], r"'a' holds 2\dMiB on node n1")
+        until(lambda: "refused: virtual host 'a' holds" in self.cluster['n1'].log(), 'the event')
+        self.expect_working('empty')
         self.assertEqual(self.reason('vh.a.q'), 'vhost-full')
 
-    def test_a_host_without_limits_gets_everything_and_is_named(self):
-        self.cluster = self.start(1, SMALL, tls=True)
-        self.do('vhost create a --max-queues 5', 'mailbox create vh.a.q', 'mailbox create vh.big.q --durability none')
-        reason, part = self.fill('vh.big.q')
-        self.assertEqual(reason, 'memory-full')
-        self.assertGreater(part, 0.99)
+    def test_a_full_node_names_its_largest_host_only_to_observers(self):
+        self.cluster = self.start(1, {'limits': {'memory': '64MiB', 'message': '8MiB'}}, tls=True)
+        self.do('mailbox create vh.big.q --durability none')
+        self.fill('vh.big.q')
+        self.do('mailbox create vh.a.q --durability none')
+        self.do('publish vh.a.q', input='x' * 7 * MIB)
+        self.do('mailbox create vh.b.q --durability none')
+        self.do('--timeout 2s publish vh.b.q', input='x' * 7 * MIB, check=False)
+        until(lambda: self.reason('vh.a.q') == 'memory-full', 'a full node')
         self.assertRegex(self.finding('vh.a.q')['text'], r"'big' holds 2\dMiB on node n1")
-        until(lambda: "refused: virtual host 'big' holds" in self.cluster['n1'].log(), 'the event')
         finding = self.finding('vh.a.q', user=self.cluster.user('tenant', '--consume vh.a.*'))
         self.assertEqual(finding['code'], 'memory-full')
         self.assertNotIn('big', finding['text'])
 
     def test_ids_count(self):
         self.begin('a', 'b')
-        self.do('mailbox create vh.b.q --durability none', 'mailbox create vh.a.q --dedup-window 24h')
-        for _ in range(19):  # so that few ids fill the share
-            self.do('publish vh.b.q', input='x' * MIB)
+        self.do('mailbox create vh.a.q --dedup-window 24h')
+        for host in 'bcd':  # so that few ids fill the share
+            self.do(f'mailbox create vh.{host}.q --durability none')
+            self.fill(f'vh.{host}.q')
         publisher = self.connect('a')
         for i in range(20_000):
             publisher.publish('', 'q', body=b'', headers={'x-deduplication-header': str(i)})
         until(lambda: self.do('mailbox purge vh.a.q') and self.reason('vh.a.q') == 'vhost-full', 'the share')
         until(lambda: 'a purge removes no ids' in self.finding('vh.a.q')['advice'], 'the advice')
-        self.expect_working('b')
+        self.expect_working('e')
         self.do('mailbox update vh.a.q --dedup-window 0', 'publish vh.a.q x')
 
     def test_a_history_stops_neither_other_histories_nor_its_own_queues(self):
@@ -142,7 +147,7 @@ class Backlog(Tenants):
         until(lambda: append('a') or self.reason('vh.a.log') == 'vhost-full', 'a full history')
         self.assertIn('--retain', self.finding('vh.a.log')['advice'])
         self.expect_working('a')
-        for _ in range(6):
+        for _ in range(3):
             append('b')
 
     def test_the_node_of_a_follower_is_short(self):
@@ -156,7 +161,7 @@ class Backlog(Tenants):
         until(lambda: 'its share' in self.do(f'--timeout 500ms publish {replicated} x', check=False).stderr)
         self.do(f'publish {elsewhere} x')
         self.expect_working('b')
-        self.do('vhost update a --max-bytes none', f'publish {replicated} x')
+        self.do('mailbox delete vh.b.idle', 'mailbox delete vh.b.work', f'publish {replicated} x')
 
 
 class Declarations(Tenants):
@@ -200,14 +205,14 @@ class Declarations(Tenants):
             self.do(f'mailbox create vh.{host}.q --partitions 200')
         self.do(*(f'subscription create vh.a.q s{i}' for i in range(15)), 'subscription create vh.a.q s0')
         self.assertIn("vhost 'a' would have 3200", self.do('subscription create vh.a.q more', check=False).stderr)
-        self.do(*(f'subscription create vh.b.q s{i}' for i in range(20)))
+        self.do(*(f'subscription create vh.b.q s{i}' for i in range(3)))
 
     def test_partitions(self):
         self.begin('a', 'b')
         self.do('mailbox create vh.a.q --partitions 1000', 'mailbox create vh.a.q --partitions 1000')
         refused = self.do('mailbox create vh.a.more --partitions 1000', check=False)
-        self.assertIn("vhost 'a' would have 2000 partitions on node n1", refused.stderr)
-        self.do('mailbox create vh.b.q --partitions 1000')
+        self.assertIn("vhost 'a' would have 2001 partitions on node n1", refused.stderr)
+        self.do('mailbox create vh.b.q --partitions 500')
 
 
 class SharedClient(Tenants):
