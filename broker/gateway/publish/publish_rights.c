@@ -23,8 +23,7 @@ enum err rights_publish(const struct session *s, const char *exchange, const cha
     }
     bool bound = route_reaches(routes_table(s->gateway), exchange, mailbox);
     if (!bound && text)
-        snprintf(text, ERR_DETAIL_BYTES, "mailbox '%.100s' is not bound to exchange '%.100s'", mailbox,
-                 exchange);
+        snprintf(text, ERR_DETAIL_BYTES, "the mailbox is not bound to exchange '%.100s'", exchange);
     return bound ? ERR_OK : map_lacks(&s->gateway->map);
 }
 

@@ -6,6 +6,10 @@
  *
  * A user with limited rights gets every binding, because routing needs them all. But a mailbox is named only
  * if the user may publish to it, to the exchange, or to an exchange that leads there.
+ *
+ * An exchange in a virtual host where the user has no right is closed, unless an exchange to which the user
+ * may publish leads there. The user gets only its bindings to mailboxes that the user may publish to. Without
+ * any, all closed exchanges look alike, also missing ones.
  */
 #include "gateway/routes/views.h"
 
@@ -144,10 +148,7 @@ bool view_rights_changed(struct view *v) {
     const struct rights *r = &v->session->rights;
     struct encoder now = {0};
     encode_u8(&now, r->all);
-    for (uint32_t i = 0; !r->all && r->user && i < r->user->rules_count; i++)
-        if (r->user->rules[i].rights & RIGHT_PUBLISH)
-            encode_string(&now, r->user->rules[i].pattern);
-    if (r->user && r->user->permissions_count)
+    if (!r->all && r->user)
         encode_u64(&now, r->user->digest);
     bool changed = now.size != v->rights.size || memcmp(now.data, v->rights.data, now.size) != 0;
     encoder_free(&v->rights);
@@ -238,6 +239,33 @@ static void add_whole(const struct watch *w) {
     }
 }
 
+static void add_closed(const struct watch *w) {
+    const struct session *s = w->view->session;
+    const struct exchange *e = exchanges_find(&s->gateway->routes->exchanges, w->of->name);
+    struct exchange_change edit = {.action = EXCHANGE_CREATE, .type = EXCHANGE_FANOUT};
+    bool is_shown = false;
+    for (const struct binding *b = e && !e->internal ? exchange_first_binding(e, "") : NULL; b;
+         b = binding_next(b)) {
+        if (b->to_exchange || !rights_on_mailbox(s, MAY_ROUTE, b->mailbox, NULL))
+            continue;
+        if (!is_shown) {
+            exchange_edit_of(e, NULL, true, &edit);
+            edit.alternate[0] = 0;
+            add_edit(w, &edit);
+        }
+        is_shown = true;
+        exchange_edit_of(e, b, true, &edit);
+        add_edit(w, &edit);
+    }
+    if (is_shown)
+        return;
+    /* Every key leads to a hidden mailbox, so the gateway denies each publish. */
+    name_copy(edit.exchange, w->of->name);
+    add_edit(w, &edit);
+    edit.action = EXCHANGE_BIND;
+    add_edit(w, &edit);
+}
+
 /* False: the exchange may have ceased to lead to one whose mailboxes are named for that reason. */
 static bool add_missing(const struct watch *w, uint64_t position) {
     const struct watched *of = w->of;
@@ -279,7 +307,9 @@ bool view_update(struct view *v, bool only_small) {
         DL_APPEND(w->of->current, w);
         w->outdated = false;
         w->position = log_end(w->of);
-        if (!add_missing(w, position))
+        if (!w->open && !rights_see_host_of(v->session, w->of->name))
+            add_closed(w);
+        else if (!add_missing(w, position))
             view_restart(v);
     }
     if (v->replaces)

@@ -5,6 +5,7 @@
  */
 #include <stdarg.h>
 #include <stdio.h>
+#include <string.h>
 
 #include "base/level.h"
 #include "base/log.h"
@@ -52,6 +53,12 @@ bool rights_allow(const struct session *s, enum user_action action, const char *
     return user_allows(s->rights.user, action, (struct user_object){OBJECT_HOST, prefix}) == ANSWER_YES;
 }
 
+bool rights_see_host_of(const struct session *s, const char *stored_name) {
+    char prefix[ROUTE_PREFIX_BYTES] = "";
+    memcpy(prefix, stored_name, route_prefix_size(stored_name));
+    return rights_allow(s, MAY_SEE_HOST, prefix);
+}
+
 bool rights_on(const struct session *s, enum user_action action, struct user_object o,
                char text[ERR_DETAIL_BYTES]) {
     enum user_answer answer = user_allows(s->rights.user, action, o);
@@ -67,12 +74,20 @@ bool rights_on(const struct session *s, enum user_action action, struct user_obj
         return rights_deny(s, text, "send this request");
     if (o.kind == OBJECT_NONE)
         return rights_deny(s, text, "do this: the right '%s' is required", words);
+    const char *kind = o.kind == OBJECT_MAILBOX ? "mailbox" : "exchange";
+    if (text && !rights_pending(s) && !rights_see_host_of(s, o.stored)) {
+        /* The stored name depends on what exists in that host, so only the event has it. */
+        rights_deny(s, text, "%s %s '%.128s'", words, kind, o.stored);
+        snprintf(text, ERR_DETAIL_BYTES, "user '%.64s' may not %s this %s: no right in its virtual host",
+                 s->user[0] ? s->user : USER_ANONYMOUS, words, kind);
+        return false;
+    }
     const char *why = o.aside ? ": an aside has the rights of the mailbox whose failed messages it keeps" : "";
     bool has_permissions = s->rights.user && s->rights.user->permissions_count;
     if (has_permissions && answer != ANSWER_FOREIGN && user_object_is_subscription(o))
         return rights_deny(s, text, "%s subscription '%.128s/%.128s'", words, o.stored, o.subscription);
-    return rights_deny(s, text, "%s %s '%.128s'%s", words, o.kind == OBJECT_MAILBOX ? "mailbox" : "exchange",
-                       o.stored, answer == ANSWER_FOREIGN ? ": the name was generated for another user" : why);
+    return rights_deny(s, text, "%s %s '%.128s'%s", words, kind, o.stored,
+                       answer == ANSWER_FOREIGN ? ": the name was generated for another user" : why);
 }
 
 /* Nobody without the rights of NAME may take the name of its aside. */

@@ -213,11 +213,11 @@ STORY_BETWEEN(begin, end, rights, unknown_and_forbidden_mailboxes_get_the_same_e
     user("ann", 0, false);
     struct end *e = user_client(0, "ann");
     look_up(e, "orders");
-    expect_fail(e, ERR_DENIED, "user 'ann' may not publish to mailbox 'orders'");
+    expect_fail(e, ERR_DENIED, "user 'ann' may not publish to this mailbox: no right in its virtual host");
     look_up(e, "nowhere");
-    expect_fail(e, ERR_DENIED, "user 'ann' may not publish to mailbox 'nowhere'");
+    expect_fail(e, ERR_DENIED, "user 'ann' may not publish to this mailbox: no right in its virtual host");
     subscribe(e);
-    expect_fail(e, ERR_DENIED, "user 'ann' may not consume from mailbox 'orders'");
+    expect_fail(e, ERR_DENIED, "user 'ann' may not consume from this mailbox: no right in its virtual host");
 }
 
 STORY_BETWEEN(begin, end, rights, a_dead_letter_mailbox_requires_the_right_to_publish) {
