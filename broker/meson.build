@@ -5,7 +5,7 @@ dep_rabbitmq = dependency('librabbitmq')
 
 # lowest first: a folder may use those above it here, as its own file says
 foreach folder : ['config', 'mailbox', 'replica', 'cluster', 'journal', 'rlog', 'peering',
-    'supervisor', 'shard', 'gateway', 'controller', 'front', 'amqp', 'admin']
+    'supervisor', 'shard', 'controller', 'front', 'amqp', 'gateway', 'admin']
   subdir(folder)
 endforeach
 

@@ -181,10 +181,8 @@ static void read_properties(struct incoming *in, const struct amqp_value *list) 
             continue;
         if (i == MESSAGE_ID)
             in->message_id = (struct amqp_cursor){list->data, c.at};
-        if (i == USER_ID && v.size) {
-            in->user = v;
+        if (i == USER_ID && v.size)
             incoming_header(in, USER_HEADER, strlen(USER_HEADER), v.data, v.size);
-        }
         if (i == TO) {
             in->to = (const char *)v.data;
             in->to_size = v.size;
@@ -263,7 +261,7 @@ const char *incoming_parse(struct incoming *in, const void *data, size_t size) {
         seen |= 1u << (section - HEADER);
         if (section != DELIVERY_ANNOTATIONS && v.size > MESSAGE_HEAD_BYTES_MAX)
             return HEAD_TOO_LARGE;
-        if (section == PROPERTIES && v.size && amqp_kind(&v) != AMQP_LIST8)
+        if (section == PROPERTIES && !section_read_user(&v, &in->user))
             return "malformed message: expected a list of properties";
         if (section == MESSAGE_ANNOTATIONS)
             annotations = v;

@@ -28,6 +28,15 @@ bool section_read(struct amqp_cursor *c, enum section *section, struct amqp_valu
     return section_read_descriptor(c, section) && amqp_read(c, contents);
 }
 
+bool section_read_user(const struct amqp_value *properties, struct amqp_value *user) {
+    struct amqp_cursor c = amqp_elements(properties);
+    struct amqp_value message_id;
+    *user = (struct amqp_value){.code = AMQP_NULL};
+    if (properties->size && amqp_kind(properties) != AMQP_LIST8)
+        return false;
+    return properties->count < 2 || (amqp_read(&c, &message_id) && amqp_read(&c, user));
+}
+
 bool sections_are_body(struct amqp_cursor c) {
     enum section section;
     struct amqp_value v;

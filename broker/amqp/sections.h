@@ -23,6 +23,8 @@ enum { DURABLE, PRIORITY, TTL, FIRST_ACQUIRER, DELIVERY_COUNT, HEADER_FIELDS };
 /* The descriptor is a number or a symbol. Both return false if no section follows. */
 bool section_read_descriptor(struct amqp_cursor *c, enum section *section);
 bool section_read(struct amqp_cursor *c, enum section *section, struct amqp_value *contents);
+/* The user-id in a properties section; its size is 0 if there is none. False: the section is malformed. */
+bool section_read_user(const struct amqp_value *properties, struct amqp_value *user);
 /* True: the bytes are sections of a body and its footer, or none. */
 bool sections_are_body(struct amqp_cursor c);
 

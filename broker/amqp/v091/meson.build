@@ -13,7 +13,6 @@ v091_sources = files(
   'prefetch.c',
   'queue.c',
   'session.c',
-  'table_check.c',
   'tx.c', 'unread.c',
   'waiting.c',
   'x_death.c',

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "amqp/v091/table_check.h"
 
+#include <string.h>
+
 enum { DEPTH_MAX = 100 };
 
 static uint32_t read_size(struct decoder *d) {
@@ -79,4 +81,24 @@ bool table_check_properties(amqp_bytes_t encoded) {
     if (flags & AMQP_BASIC_CONTENT_ENCODING_FLAG)
         skip_short_text(&d);
     return !(flags & AMQP_BASIC_HEADERS_FLAG) || check_fields(&d, true, 1);
+}
+
+bool table_check_names_other(amqp_bytes_t head, const char *user) {
+    struct decoder d = decoder_of(head.bytes, head.len);
+    skip_short_text(&d);
+    skip_short_text(&d);
+    amqp_bytes_t encoded = {decoder_left(&d), (uint8_t *)head.bytes + d.position};
+    if (!(read_flags(&d) & AMQP_BASIC_USER_ID_FLAG) || d.failed)
+        return false;
+    amqp_pool_t pool;
+    void *decoded;
+    bool is_own = false;
+    init_amqp_pool(&pool, AMQP_FRAME_MIN_SIZE);
+    if (table_check_properties(encoded) &&
+        amqp_decode_properties(AMQP_BASIC_CLASS, &pool, encoded, &decoded) >= 0) {
+        amqp_bytes_t id = ((const amqp_basic_properties_t *)decoded)->user_id;
+        is_own = id.len == strlen(user) && memcmp(id.bytes, user, id.len) == 0;
+    }
+    empty_amqp_pool(&pool);
+    return !is_own;
 }

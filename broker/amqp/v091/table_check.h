@@ -14,5 +14,7 @@
 bool table_check(amqp_bytes_t encoded); /* a table with its size */
 bool table_check_method(amqp_method_number_t method, amqp_bytes_t encoded);
 bool table_check_properties(amqp_bytes_t encoded);
+/* True: the properties in this header "amqp-0-9-1" (content.h) have a user id that is not surely `user`. */
+bool table_check_names_other(amqp_bytes_t head, const char *user);
 
 #endif
