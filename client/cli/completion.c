@@ -96,8 +96,8 @@ static void offer_options(struct completion *c, const char *usage) {
 }
 
 static void offer_commands(struct completion *c) {
-    for (const struct command *const *command = commands; *command; command++) {
-        const char *rest = (*command)->name;
+    for (const struct command_row *row = commands; row->command; row++) {
+        const char *rest = row->command->name;
         for (size_t i = 0; rest && i < c->count; i++) {
             size_t size = strlen(c->words[i]);
             rest = strncmp(rest, c->words[i], size) == 0 && rest[size] == ' ' ? rest + size + 1 : NULL;

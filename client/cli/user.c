@@ -108,6 +108,22 @@ static int read_password(const struct cli *cli, struct rights_args *r) {
     return wrong ? args_wrong(cli, "--password", "%s", wrong) : EXIT_DONE;
 }
 
+/* With --vhost, a new user gets no right outside that virtual host. */
+static int rights_check_host(const struct cli *cli, const struct rights_args *r) {
+    char prefix[ROUTE_PREFIX_BYTES];
+    route_prefix(cli->vhost, prefix);
+    const char *start = prefix[0] ? prefix : "/";
+    if (r->admin || r->observe || r->impersonate)
+        return args_wrong(cli, "--vhost", "--admin, --observe and --impersonate hold in all virtual hosts: "
+                                          "leave them or this option out");
+    for (int k = 0; k < RIGHTS; k++)
+        for (size_t i = 0; i < r->patterns[k].count; i++)
+            if (strncmp(r->patterns[k].items[i], start, strlen(start)) != 0)
+                return args_wrong(cli, "--vhost", "does not narrow a pattern: write --%s '%s%.128s'",
+                                  right_names[k], start, r->patterns[k].items[i]);
+    return EXIT_DONE;
+}
+
 static int rights_check(const struct cli *cli, const char *user, struct rights_args *r) {
     if ((r->mailboxes_max || r->bytes_max) && !r->patterns[MANAGE].count)
         return args_wrong(cli, r->bytes_max ? "--max-bytes" : "--max-mailboxes", "expected --manage too");
@@ -361,6 +377,8 @@ static int create(struct cli *cli, char **argv) {
     rights_table(&rights, args);
     args[RIGHTS_ARGS] = (struct arg){"--credentials", ARG_TEXT, &path, .expected = "the name of a new file"};
     int code = user_parse(cli, args, argv, &p);
+    if (code == EXIT_DONE && cli->vhost)
+        code = rights_check_host(cli, &rights);
     if (code == EXIT_DONE)
         code = rights_check(cli, p.items[0], &rights);
     bool anonymous = code == EXIT_DONE && strcmp(p.items[0], USER_ANONYMOUS) == 0;
@@ -576,7 +594,7 @@ static int key_remove(struct cli *cli, char **argv) {
     "  --max-channels N    the same for AMQP channels and sessions\n"                                        \
     "  --observe           see the state of the cluster and of all mailboxes, but no messages\n"             \
     "  --admin             everything, also users and nodes\n"                                               \
-    "  --impersonate       publish AMQP messages with the user id of others, as a shovel does\n"              \
+    "  --impersonate       publish, redrive and import messages with the AMQP user id of others\n"            \
     "  --local             log in only from a loopback address\n"                                             \
     "  --password          set a password of at least 12 characters: typed, or from standard input\n"
 #define CREDENTIALS_HELP                                                                                     \

@@ -20,6 +20,8 @@ static int begin(struct cli *cli, const struct arg *args, char **argv, const cha
     *name = p.items[0];
     if (!**name || strlen(*name) >= ROUTE_NAME_BYTES)
         return args_wrong(cli, "VHOST", "expected 1 to %d bytes", ROUTE_NAME_BYTES - 1);
+    if (cli->vhost && strcmp(cli->vhost, *name) != 0)
+        return args_wrong(cli, "--vhost", "names another virtual host than VHOST: leave the option out");
     return cli_client(cli, 0);
 }
 
@@ -169,7 +171,7 @@ static int list(struct cli *cli, char **argv) {
     int code = cli_begin(cli, NULL, argv, &p, "");
     if (code != EXIT_DONE)
         return code;
-    if (fetch(cli, NULL, &all, &error) != MR_OK)
+    if (fetch(cli, cli->vhost, &all, &error) != MR_OK)
         return cli_fail(cli, &error);
     if (cli->json) {
         json_t *items = json_array();

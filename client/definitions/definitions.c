@@ -5,6 +5,7 @@
 #include "client/definitions/apply.h"
 #include "client/definitions/cautions.h"
 #include "client/definitions/vhosts.h"
+#include "client/json/declared.h"
 
 /* ---- results ---- */
 
@@ -128,6 +129,37 @@ static bool is_good(const struct apply *a) {
     return !a->error.code && !a->document->errors_count;
 }
 
+static void refuse_outside(struct apply *a, const json_t *entry, const char *kind, const char *name) {
+    document_error(a->document, entry,
+                   "%s: '%.128s' is not within virtual host '%.64s'; remove it, or leave "
+                   "out --vhost",
+                   kind, name, a->options->vhost);
+}
+
+static void check_host(struct apply *a) {
+    struct document *d = a->document;
+    const char *vhost = a->options->vhost, *name;
+    json_t *entry;
+    size_t i;
+    d->place[0] = 0;
+    for (const char *const *kind = (const char *const[]){"mailboxes", "exchanges", NULL}; *kind; kind++)
+        json_object_foreach(document_get(d->root, *kind), name, entry) {
+            if (!declared_in_vhost(vhost, name))
+                refuse_outside(a, entry, *kind, name);
+        }
+    json_object_foreach(document_get(d->root, "vhosts"), name, entry) {
+        if (strcmp(name, vhost) != 0)
+            refuse_outside(a, entry, "vhosts", name);
+    }
+    json_object_foreach(document_get(d->root, "users"), name, entry) {
+        refuse_outside(a, entry, "users", name);
+    }
+    json_array_foreach(document_get(d->root, "policies"), i, entry) {
+        if (strcmp(document_text(d, entry, "vhost", "/"), vhost) != 0)
+            refuse_outside(a, entry, "policies", document_text(d, entry, "name", ""));
+    }
+}
+
 static void run_pass(struct apply *a) {
     struct document *d = a->document;
     d->place[0] = 0;
@@ -186,6 +218,8 @@ int definitions_apply(mr_client *client, struct document *d, const struct defini
         existing_begin(&a);
     if (is_good(&a) && rabbitmq_recognises(d->root))
         rabbitmq_translate(&a);
+    if (is_good(&a) && options->only_vhost)
+        check_host(&a);
     if (is_good(&a))
         run_pass(&a);
     if (is_good(&a))

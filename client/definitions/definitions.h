@@ -25,6 +25,7 @@ struct restoring {
 struct definitions_options {
     const struct restoring *restoring; /* may be NULL */
     const char *vhost;                 /* for the entries of a RabbitMQ file that name none; may be NULL */
+    bool only_vhost;                   /* an entry outside `vhost` is an error */
     bool logged_in;                    /* false: the cluster has no users */
     const char *user; /* who is logged in; may be NULL. A RabbitMQ file changes this user last */
     bool exact;       /* a user or policy of RabbitMQ that cannot be carried over is an error */

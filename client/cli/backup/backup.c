@@ -252,8 +252,6 @@ static int run_backup(struct cli *cli, char **argv) {
         code = cli_client(cli, 0);
     if (code != EXIT_DONE)
         return code;
-    if (cli->vhost)
-        cli_warn(cli, "a backup has all virtual hosts and users; --vhost chooses one in a restore");
     struct backup b = {.cli = cli,
                        .skips_unreachable = skips_unreachable,
                        .interrupted = &interrupted,

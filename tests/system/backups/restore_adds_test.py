@@ -358,7 +358,7 @@ class Permissions(harness.Case):
             cluster.user(name, '--observe')
             cluster.cli(f'user permit {name} .* .* .* --vhost {host}')
         cluster.cli('--vhost shop mailbox create orders')
-        self.assertIn('all virtual hosts', cluster.cli('--vhost shop backup saved').stderr)
+        cluster.cli('backup saved')
         cluster.cli('vhost delete shop --yes')
         self.assertEqual(re.findall(r'permissions of user (\w+)', cluster.cli('--vhost shop restore saved').stderr),
                          ['app'])
