@@ -45,13 +45,26 @@ class Holes(harness.Case):
 
     def checkpoint(self):
         """Reclaiming moves the batches, which needs a checkpoint."""
-        nodes = self.cluster.running()
-        old = [path for node in nodes for path, _ in places(node, label(-1), '**/*.seg')]
+        old = self.first_segments()
 
         def reclaimed():
             self.cluster.cli('bench both other --size 10000 --count 100')
             return not any(path.exists() for path in old)
         until(reclaimed, 'the reclaiming of the first segments')
+
+    def only_checkpoint(self):
+        """As checkpoint(), but later segments get too little garbage to be reclaimed, so no checkpoint follows."""
+        old = self.first_segments()
+
+        def filled():
+            self.cluster.cli('bench both other --size 10000 --count 10')
+            return all(not path.exists() or max(path.parent.glob('*.seg')) > path for path in old)
+        until(filled, 'the end of the first segments')
+        self.cluster.cli('bench publish other --size 10000 --count 100')
+        until(lambda: not any(path.exists() for path in old), 'the reclaiming of the first segments')
+
+    def first_segments(self):
+        return [path for node in self.cluster.running() for path, _ in places(node, label(-1), '**/*.seg')]
 
     def cool(self):
         """Afterwards, the batches are only on disk, and nothing has read them."""
@@ -172,7 +185,7 @@ class Holes(harness.Case):
 
     def test_a_stopped_replica_finds_its_other_holes_before_a_recovery(self):
         cluster = self.fill()
-        self.checkpoint()
+        self.only_checkpoint()  # a start must apply the next message, which a later checkpoint would cover
         cluster.cli('publish q destroyed')
         cluster.cli('publish q last')
         cluster.cli('bench publish other --size 10000 --count 150')  # a start reads no body of a full segment
