@@ -2,7 +2,7 @@
 /*
  * Draining and removing nodes. The node's state in the metadata does most of the work: placement moves
  * away everything from nodes that are not ALIVE, under any leading controller. This file checks whether a
- * node can be drained or removed, and completes the removal.
+ * node can be drained or removed, gives up its copies if an operator accepts that, and completes the removal.
  */
 #include <stdio.h>
 
@@ -10,8 +10,73 @@
 #include "cluster/operation.h"
 #include "cluster/rescue.h"
 
+/* ---- partitions that wait for a dead node alone ---- */
+
+enum fate {
+    FATE_OTHER,   /* the partition does not need the node, or needs further nodes too */
+    FATE_HALVED,  /* it has one other replica, which runs, and took part in every commit */
+    FATE_EMPTIED, /* it has no other replica */
+};
+
+/* Whether the partition waits for this node, and how it could go on without. Sets *survivor for FATE_HALVED. */
+static enum fate fate_without(const struct control *c, const struct metadata_node *n,
+                              const struct metadata_partition *p, member_t *survivor) {
+    const struct replica_record *r = &p->record;
+    const struct replica_set *set = r->activating ? &r->previous : &r->current;
+    if (detector_node(c->d, n->id) != DETECTOR_DEAD || set->count > 2)
+        return FATE_OTHER;
+    uint32_t others = 0;
+    for (uint32_t i = 0; i < set->count; i++) {
+        if (metadata_node_of(c->m, set->members[i], NULL) == n)
+            continue;
+        others++;
+        *survivor = set->members[i];
+    }
+    if (others == 0)
+        return FATE_EMPTIED;
+    return others < set->count && control_usable(c, *survivor) ? FATE_HALVED : FATE_OTHER;
+}
+
+/* A drained node is expected back, so a drain never gives up the only copy of stored messages. */
+static enum fate fate_of(const struct control *c, const struct command *request,
+                         const struct metadata_partition *p, member_t *survivor) {
+    enum fate fate = fate_without(c, metadata_node_named(c->m, request->node_state.name), p, survivor);
+    bool is_awaited = request->node_state.state == NODE_DRAINING && !control_volatile(c, p);
+    return fate == FATE_EMPTIED && is_awaited ? FATE_OTHER : fate;
+}
+
+/* The node that the request drains or removes; NULL: none, and applying the request reports any error. */
+static const struct metadata_node *leaver_of(const struct control *c, const struct command *request) {
+    const struct metadata_node *n = metadata_node_named(c->m, request->node_state.name);
+    enum node_state to = request->node_state.state;
+    if (!n || (to != NODE_DRAINING && to != NODE_LEAVING))
+        return NULL;
+    bool is_last = n->state == NODE_ALIVE && !metadata_is_away(c->m, n) && metadata_nodes_usable(c->m) == 1;
+    return is_last ? NULL : n;
+}
+
+void control_give_up_node(struct control *c, const struct command *request, usec_t now,
+                          struct control_effects *fx) {
+    const struct metadata_partition *p = NULL;
+    if (request->node_state.consent != LOSS_ACCEPTED || !leaver_of(c, request))
+        return;
+    while ((p = metadata_partition_next(c->m, p ? p->id : 0))) {
+        member_t survivor = 0;
+        enum fate fate = fate_of(c, request, p, &survivor);
+        struct watch *w = watch_of(c, p->id);
+        if (fate == FATE_HALVED)
+            control_recover(c, p, survivor, now, fx);
+        else if (fate == FATE_EMPTIED && w && !w->op)
+            restart_elsewhere(c, w, "an operator gave up its only copy", now);
+    }
+}
+
+/* ---- whether a node may leave ---- */
+
 /* Partitions of the node that cannot be moved safely. */
 struct obstacles {
+    size_t halved, emptied; /* by their fate */
+    const struct metadata_partition *first_emptied;
     size_t stuck;    /* without a majority now, so they cannot be moved */
     size_t stranded; /* would have no majority on the remaining nodes */
     const struct metadata_partition *first;
@@ -54,20 +119,47 @@ static void count_obstacles(const struct control *c, const struct metadata_node 
         out->idle = idle;
 }
 
+static struct obstacles obstacles_of(const struct control *c, const struct command *request) {
+    const struct metadata_node *n = metadata_node_named(c->m, request->node_state.name);
+    bool empties_promoted = request->node_state.state == NODE_LEAVING && request->node_state.consent == LOSS_NOT_ASKED;
+    struct obstacles o = {0};
+    const struct metadata_partition *p = NULL;
+    while ((p = metadata_partition_next(c->m, p ? p->id : 0))) {
+        if (empties_promoted && rescue_awaits_heir(p))
+            continue; /* see control_volatile.c */
+        enum fate fate = fate_of(c, request, p, &(member_t){0});
+        if (fate == FATE_HALVED)
+            o.halved++;
+        else if (fate == FATE_EMPTIED && !o.emptied++)
+            o.first_emptied = p;
+        else if (fate == FATE_OTHER && n->state != request->node_state.state)
+            count_obstacles(c, n, p, &o);
+    }
+    return o;
+}
+
+static enum err ask_for_consent(const struct control *c, const struct metadata_node *n,
+                                const struct obstacles *o, struct err_detail *detail) {
+    char name[NAME_BYTES_MAX + 16];
+    if (o->emptied)
+        return err_set(detail, ERR_UNSAFE,
+                       "node %s is down: start it, or add --accept-loss to lose all messages of the %zu "
+                       "partitions that have no other copy, first %s",
+                       n->info.name, o->emptied, control_name(c, o->first_emptied, name));
+    return err_set(detail, ERR_UNSAFE,
+                   "node %s is down, and has one of the two copies of %zu partitions: start it, or add "
+                   "--accept-loss to go on with the other copy",
+                   n->info.name, o->halved);
+}
+
 enum err control_may_leave(const struct control *c, const struct command *request,
                            struct err_detail *detail) {
-    const struct metadata_node *n = metadata_node_named(c->m, request->node_state.name);
-    enum node_state to = request->node_state.state;
-    struct obstacles o = {0};
+    const struct metadata_node *n = leaver_of(c, request);
     char name[NAME_BYTES_MAX + 16];
-    if (!n || n->state == to || (to != NODE_DRAINING && to != NODE_LEAVING))
-        return ERR_OK; /* applying it reports the error */
-    if (n->state == NODE_ALIVE && !metadata_is_away(c->m, n) && metadata_nodes_usable(c->m) == 1)
-        return ERR_OK; /* the same: the last node is refused */
-    const struct metadata_partition *p = NULL;
-    while ((p = metadata_partition_next(c->m, p ? p->id : 0)))
-        if (to != NODE_LEAVING || !rescue_awaits_heir(p)) /* that one starts empty: control_volatile.c */
-            count_obstacles(c, n, p, &o);
+    enum loss_consent consent = request->node_state.consent;
+    if (!n || (n->state == request->node_state.state && consent == LOSS_NOT_ASKED))
+        return ERR_OK;
+    struct obstacles o = obstacles_of(c, request);
     const struct down_nodes down = operation_down_nodes(c->m, c->d, metadata_is_away(c->m, n), n);
     char which[DOWN_NAMES_BYTES + 4] = "";
     if (down.count)
@@ -89,8 +181,12 @@ enum err control_may_leave(const struct control *c, const struct command *reques
             "node %s: this would leave %zu partitions without a majority, first %s: start or remove the "
             "nodes that are down first%s",
             n->info.name, o.stranded, control_name(c, o.first, name), which);
+    if ((o.halved || o.emptied) && consent != LOSS_ACCEPTED)
+        return ask_for_consent(c, n, &o, detail);
     return ERR_OK;
 }
+
+/* ---- the end of a removal ---- */
 
 /* Whether the node has replicas to delete, and can still be asked to. */
 static bool drops_pending(const struct control *c, const struct metadata_node *n) {

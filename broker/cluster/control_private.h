@@ -330,6 +330,8 @@ void control_review_waits(struct control *c, usec_t now, struct control_effects 
 
 /* ---- control_volatile.c ---- */
 bool volatile_restart(struct control *c, struct watch *w, usec_t now); /* true: an operation has started */
+/* Starts the partition again on one running shard, without its log. False: no shard can take it. */
+bool restart_elsewhere(struct control *c, struct watch *w, const char *why, usec_t now);
 
 /* ---- control_leave.c ---- */
 void leave_requested(struct control *c, member_t member, usec_t now, struct control_effects *fx);

@@ -34,12 +34,12 @@ static member_t heir_of(const struct control *c, const struct metadata_partition
     return 0;
 }
 
-bool volatile_restart(struct control *c, struct watch *w, usec_t now) {
+bool restart_elsewhere(struct control *c, struct watch *w, const char *why, usec_t now) {
     const struct metadata_partition *p = control_partition(c, w);
-    member_t heir = is_lost(c, p) ? heir_of(c, p) : 0;
+    member_t heir = heir_of(c, p);
     if (!heir)
         return false;
-    struct op *op = op_begin(c, w, OP_SEAL, "most of its disks were replaced", now);
+    struct op *op = op_begin(c, w, OP_SEAL, why, now);
     op->stage = STAGE_COMMIT;
     op->base_version = p->record.version;
     op->deadline = now + control_wait(c, CONTROL_PROPOSE_US);
@@ -54,6 +54,10 @@ bool volatile_restart(struct control *c, struct watch *w, usec_t now) {
                                                                    .wait_lease = true},
                                                         .lossy = true};
     return true;
+}
+
+bool volatile_restart(struct control *c, struct watch *w, usec_t now) {
+    return is_lost(c, control_partition(c, w)) && restart_elsewhere(c, w, "most of its disks were replaced", now);
 }
 
 void control_on_count(struct control *c, uint64_t partition, uint64_t epoch, uint64_t messages, bool sealed,

@@ -78,7 +78,7 @@ void metadata_free(struct metadata *m) {
 /* ---- changes ---- */
 
 void metadata_changes_clear(struct metadata_changes *c) {
-    c->everything = c->users = c->exchanges = c->balancing = c->settings = c->sites = false;
+    c->everything = c->users = c->exchanges = c->balancing = c->settings = c->sites = c->level = false;
     c->nodes_count = c->mailboxes_count = c->partitions_count = c->drops_count = c->vhosts_count = 0;
 }
 
@@ -442,7 +442,9 @@ uint32_t metadata_survivors(const struct metadata *m, const struct replica_set *
 
 uint32_t metadata_replicas(const struct metadata *m, const struct mailbox_settings *s) {
     size_t usable = metadata_nodes_usable(m);
-    if (metadata_nodes_home(m) < 3 || usable == 0)
+    /* Two replicas pause while either is down, which only a copy of the messages is worth. */
+    bool two_keep_copies = s->durability != DURABILITY_NONE && m->level >= GATE_TWO_COPIES;
+    if (usable == 0 || (metadata_nodes_home(m) < 3 && !two_keep_copies))
         return 1;
     return s->replicas < usable ? s->replicas : (uint32_t)usable;
 }

@@ -78,7 +78,7 @@ struct metadata_drop {
 /* What was changed since the last clear. Ids can be listed twice. */
 struct metadata_changes {
     bool everything; /* restored from a checkpoint */
-    bool users, exchanges, balancing;
+    bool users, exchanges, balancing, level;
     bool sites;    /* a name, the active one, or the target of a switch */
     bool settings; /* or subscriptions, of a mailbox that existed before */
     uint32_t *nodes;
@@ -225,7 +225,7 @@ const struct metadata_drop *metadata_drop_at(const struct metadata *m, size_t i)
 const struct metadata_drop *metadata_drop_find(const struct metadata *m, uint64_t partition, member_t member);
 
 /* How many replicas a partition of this mailbox should have now: the wanted number, but at most the
- * usable nodes, and 1 while the cluster has fewer than three nodes. */
+ * usable nodes. With durability none, 1 while the cluster has fewer than three nodes. */
 uint32_t metadata_replicas(const struct metadata *m, const struct mailbox_settings *s);
 
 #endif

@@ -154,6 +154,7 @@ void migrate_to_level(struct apply *a, uint32_t level) {
     if (is_crossed(STORED_STREAM_CAP_SETTING, from, level))
         streams_keep_retention(a); /* by the rules of the old level */
     a->m->level = level;
+    a->changes->level = true;
     if (is_crossed(STORED_VHOST_RECORDS, from, level)) {
         vhosts_get_records(a);
         vhosts_lose_markers(a);

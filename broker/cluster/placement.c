@@ -289,8 +289,9 @@ static uint32_t replicas_configured(const struct plan *plan, const struct metada
 
 /* The wanted number, limited by the nodes. */
 static uint32_t replicas_wanted(const struct plan *plan, const struct metadata_partition *p) {
-    uint32_t replicas = replicas_configured(plan, p);
-    return replicas < plan->replicas_most ? replicas : plan->replicas_most;
+    const struct mailbox_settings *s = &metadata_mailbox(plan->m, p->mailbox)->settings;
+    uint32_t most = s->durability == DURABILITY_NONE ? plan->volatile_most : plan->replicas_most;
+    return s->replicas < most ? s->replicas : most;
 }
 
 /* Most sets are complete, so check this first: it is cheaper than `may`. */
@@ -642,7 +643,10 @@ size_t placement_plan(struct placement_view *v, const struct metadata *m, placem
                         .ctx = ctx,
                         .out = out,
                         .max = max < PLACEMENT_STEPS_MAX ? max : PLACEMENT_STEPS_MAX};
-    plan.replicas_most = metadata_replicas(m, &(struct mailbox_settings){.replicas = UINT32_MAX});
+    struct mailbox_settings greedy = {.replicas = UINT32_MAX, .durability = DURABILITY_SYNCED};
+    plan.replicas_most = metadata_replicas(m, &greedy);
+    greedy.durability = DURABILITY_NONE;
+    plan.volatile_most = metadata_replicas(m, &greedy);
     bool zones = false;
     plan.all_tight = true;
     for (size_t i = 0; i < v->count; i++) {

@@ -18,6 +18,7 @@ struct plan {
     struct placement_step *out;
     size_t count, max;
     uint32_t replicas_most; /* possible number of replicas */
+    uint32_t volatile_most; /* the same with durability none */
     bool all_tight;         /* no disk has room, so none is preferred */
     bool *awaited;          /* by position in the view: a rebuild is about to need that node's room */
     /* Cached until the next step. */

@@ -2,6 +2,7 @@
 controller_core_sources = files(
   'core/fence.c', 'core/fence_record.c', 'core/group_journal.c', 'core/promotion.c', 'core/promotion_plan.c',
   'core/promotion_request.c',
+  'core/lost_voter.c',
   'core/safe_point.c', 'core/pings.c', 'core/reach.c', 'core/sickness.c', 'core/moves.c', 'core/whereabouts.c',
   'core/comparison.c', 'core/recovery.c', 'core/damage.c', 'core/node_runs.c', 'core/memory_warnings.c',
   'core/request_proposal.c', 'core/request_results.c',

@@ -4,36 +4,49 @@
 #include <string.h>
 
 #include "client/cli/cli.h"
+#include "client/lib/admin/admin.h"
 #include "model/status/states.h"
 
 /* ---- drain, resume, remove ---- */
 
-typedef int node_call(mr_client *client, const char *node, int64_t timeout_ms, uint64_t *operation,
-                      mr_error *error);
+static int leave(struct cli *cli, char **argv, bool for_good) {
+    struct node_leave what = {.for_good = for_good};
+    const struct arg args[] = {{"--accept-loss", ARG_FLAG, &what.accepts_loss}, {.kind = ARG_END}};
+    struct positionals p;
+    int code = cli_begin(cli, args, argv, &p, "NAME");
+    if (code != EXIT_DONE)
+        return code;
+    uint64_t operation = 0;
+    mr_error error;
+    what.node = p.items[0];
+    if (internal_node_leave(cli->client, &what, MR_TIMEOUT_DEFAULT, &operation, &error) != MR_OK)
+        return cli_fail(cli, &error);
+    if (operation)
+        return cli_operation(cli, NULL, operation);
+    char text[MR_NAME_BYTES_MAX + 64]; /* only a removal that an earlier attempt has completed has no operation */
+    snprintf(text, sizeof text, "node %s is removed from the cluster", what.node);
+    return cli_progress(cli, 0, state_word(STATE_DONE), text);
+}
 
-static int change(struct cli *cli, char **argv, node_call *call) {
+static int drain(struct cli *cli, char **argv) {
+    return leave(cli, argv, false);
+}
+
+static int remove_node(struct cli *cli, char **argv) {
+    return leave(cli, argv, true);
+}
+
+static int resume(struct cli *cli, char **argv) {
     struct positionals p;
     int code = cli_begin(cli, NULL, argv, &p, "NAME");
     if (code != EXIT_DONE)
         return code;
     uint64_t operation;
     mr_error error;
-    if (call(cli->client, p.items[0], MR_TIMEOUT_DEFAULT, &operation, &error) != MR_OK)
+    if (mr_node_resume(cli->client, p.items[0], MR_TIMEOUT_DEFAULT, &operation, &error) != MR_OK)
         return cli_fail(cli, &error);
     return operation ? cli_operation(cli, NULL, operation)
                      : cli_progress(cli, 0, state_word(STATE_DONE), "nothing to do");
-}
-
-static int drain(struct cli *cli, char **argv) {
-    return change(cli, argv, mr_node_drain);
-}
-
-static int resume(struct cli *cli, char **argv) {
-    return change(cli, argv, mr_node_resume);
-}
-
-static int remove_node(struct cli *cli, char **argv) {
-    return change(cli, argv, mr_node_remove);
 }
 
 #define WAITS_HELP                                                                                           \
@@ -42,16 +55,21 @@ static int remove_node(struct cli *cli, char **argv) {
     "cluster continues, and 'cluster status' shows what is running.\n"
 
 const struct command command_node_drain = {
-    "node drain", "NAME",
+    "node drain", "NAME [--accept-loss]",
     "move all partitions of a node to other nodes, for maintenance\n"
+    "  --accept-loss  if the node is dead: partitions with two replicas go on with the other one\n"
+    "\n"
     "The node stays a member of the cluster and serves clients, but gets no partitions until\n"
     "'node resume'. Refused if a partition would be left without a majority.\n" WAITS_HELP,
     drain};
 const struct command command_node_resume = {
     "node resume", "NAME", "end a drain or removal: the node gets partitions again\n", resume};
 const struct command command_node_remove = {
-    "node remove", "NAME",
+    "node remove", "NAME [--accept-loss]",
     "drain a node and remove it from the cluster for good, even if it is dead\n"
+    "  --accept-loss  if the node is dead: partitions with two replicas go on with the other\n"
+    "                 one, and those without another replica start empty\n"
+    "\n"
     "Stop its process afterwards. It can join again with an empty data folder.\n" WAITS_HELP,
     remove_node};
 

@@ -74,6 +74,18 @@ struct metadata *promotion_metadata(struct controller *c);
  * this node's metadata name no shard that could take the partitions. */
 struct body *promotion_plan(struct controller *c, uint32_t generation, const struct node_set *nodes);
 
+/* ---- lost_voter.c ---- */
+
+#define TEXT_LOST_VOTER                                                                                      \
+    "node %s is down or lacks its data, and two nodes pause without either: bring it back. If it is lost "   \
+    "for good, run 'mailroom node remove %s --accept-loss'"
+
+/* The other node of two, if that has the only vote and is silent; else NULL. */
+const struct metadata_node *lost_voter_of_two(struct controller *c);
+/* Takes a drain or a removal that names that node. ERR_OK: the request names another one. */
+enum err lost_voter_leave(struct controller *c, const struct command *request, enum loss_consent consent,
+                          struct err_detail *detail);
+
 /* ---- promotion_request.c ---- */
 
 void promotion_request(struct controller_link *l, const struct request_terms *terms, const Mr__SiteChange *m);

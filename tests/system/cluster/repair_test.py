@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Many partitions get their replicas back, and `cluster status` says where they cannot."""
+"""Many partitions get their replicas back."""
 import shutil
 
 import harness
@@ -7,10 +7,6 @@ import network
 from harness import until
 
 COPIES_MAX = 8
-
-
-def one_copy(client):
-    return [w['text'] for w in client.json('cluster status')['warnings'] if w['kind'] == 'one-copy']
 
 
 def copies(client, mailbox, state):
@@ -42,29 +38,6 @@ class Repair(harness.Case):
         self.assertEqual(sum(copies(asked, name, 'learner') for name in large), COPIES_MAX)
         net.heal()
         until(lambda: not asked.json('cluster status')['partitions']['under_replicated'], 'the large partitions')
-
-
-class OneCopy(harness.Case):
-    def test_two_nodes_warn_until_a_third_joins(self):
-        cluster = self.start(1)
-        cluster.cli('mailbox create q')
-        self.assertEqual(one_copy(cluster), [])
-        cluster.add()
-        cluster.cli('mailbox create single --replicas 1')
-        cluster.cli('mailbox create volatile --durability none')
-        self.assertRegex(until(lambda: one_copy(cluster))[0], 'only one copy of 1 partition, first q/0')
-        cluster.add()
-        until(lambda: not one_copy(cluster), 'no warning')
-
-    def test_after_a_removal_only_new_mailboxes_have_one_copy(self):
-        cluster = self.start(3)
-        asked = cluster['n1']
-        cluster.cli('mailbox create old')
-        cluster['n3'].kill()
-        asked.cli('node remove n3')
-        self.assertEqual(one_copy(asked), [])
-        asked.cli('mailbox create new --partitions 2')
-        self.assertRegex(one_copy(asked)[0], '2 partitions, first new/0')
 
 
 if __name__ == '__main__':

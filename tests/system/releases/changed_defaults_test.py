@@ -107,5 +107,28 @@ class Defaults(upgrading.Case):
         self.assertEqual(self.setting('q', 'dedup_window_ms'), 0)
 
 
+class TwoNodes(upgrading.Case):
+    def test_the_second_copy_comes_when_the_upgrade_is_finished(self):
+        cluster = self.old_cluster(earlier.LAST, 2)
+        cluster.cli('mailbox create old')
+        cluster.cli('mailbox create single --replicas 1')
+        cluster.cli('publish old kept')
+        for node in cluster.nodes:
+            switch(node, 'next')
+        cluster.cli('mailbox create in-trial')
+
+        def replicas():
+            shown = [cluster.json('mailbox show', name) for name in ('old', 'in-trial', 'single')]
+            return [len(mailbox['partitions'][0]['replicas']) for mailbox in shown]
+        self.assertEqual(replicas(), [1, 1, 1])
+        holder = cluster.leader('old')
+        other, = set(cluster.nodes) - {holder}
+        finish(cluster)
+        until(lambda: replicas() == [2, 2, 1] and not cluster.json('cluster status')['warnings'], 'the copies')
+        holder.kill()
+        until(lambda: other.cli(f'--timeout 5s node remove {holder} --accept-loss'), 'the removal')
+        self.assertEqual(harness.bodies(other.consume('old', 1)), ['kept'])
+
+
 if __name__ == '__main__':
     harness.main()

@@ -113,7 +113,8 @@ class Promotion(harness.Case):
         self.assertEqual(result['affected'], result['waiting'])
 
         late.start()
-        west.cli('node remove', lost.name)
+        harness.until(lambda: '--accept-loss' in west.cli('node remove', lost.name, check=False).stderr, 'the refusal')
+        west.cli('node remove --accept-loss', lost.name)
         for name in names:
             west.cli('publish', name, 'new')
             expected = ['new'] if name == on_lost else ['old', 'new']

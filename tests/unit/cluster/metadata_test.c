@@ -281,7 +281,9 @@ STORY(metadata, the_number_of_replicas_grows_with_the_cluster, formed(1)) {
     settings_default(&s);
     cr_expect_eq(metadata_replicas(m, &s), 1);
     fixture_node_set(m, 2, 2);
-    cr_expect_eq(metadata_replicas(m, &s), 1, "one replica while there are fewer than three nodes");
+    cr_expect_eq(metadata_replicas(m, &s), 2);
+    s.durability = DURABILITY_NONE;
+    cr_expect_eq(metadata_replicas(m, &s), 1, "a second replica would only add pauses");
     fixture_node_set(m, 3, 2);
     cr_expect_eq(metadata_replicas(m, &s), 3);
     s.replicas = 5;
