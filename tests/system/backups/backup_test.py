@@ -100,6 +100,7 @@ class Moves(harness.Case):
             channel.confirm_delivery()
             channel.queue_declare(source, durable=True)
             channel.basic_publish('', source, 'job')
+            cluster.cli('backup copy')
             for _ in range(5):
                 backup = cluster.background('--json backup copy')
                 while backup.poll() is None:
@@ -107,7 +108,10 @@ class Moves(harness.Case):
                     channel.basic_publish('', target, 'job')
                     channel.queue_delete(source)
                     source, target = target, source
-                self.assertTrue(finish(backup)['may_lack_moved'] or saved(cluster.folder / 'copy'))
+                may_lack_moved = finish(backup)['may_lack_moved']
+                self.assertTrue(may_lack_moved or saved(cluster.folder / 'copy'))
+                kept = (cluster.folder / 'copy').glob('**/backup.json')
+                self.assertIn(False, [json.loads(index.read_text())['summary']['may_lack_moved'] for index in kept])
 
     def test_a_redrive_and_a_new_subscription(self):
         cluster = self.start()

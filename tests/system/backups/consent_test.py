@@ -128,6 +128,15 @@ class Restores(Case):
         self.assertEqual([text.split(':')[0] for text in other.json('restore', folder)['left_out']], ['user ops'])
         self.assertEqual(self.users(other), saved | {'ops': own})
 
+    def test_a_file_that_names_no_expiry_lifts_none(self):
+        cluster = self.cluster = self.start(tls=True)
+        cluster.user('ops')
+        user = self.users(cluster)['ops']
+        ending = user | {'keys': [user['keys'][0] | {'expires': '2090-01-01T00:00:00Z'}]}
+        for entry in ending, user:
+            self.do('definitions apply -', input=json.dumps({'users': {'ops': entry}}))
+            self.assertIn('expires', self.users(cluster)['ops']['keys'][0])
+
     def test_a_mailbox_comes_back_with_its_aside_if_that_is_lost(self):
         self.cluster = self.start()
         self.do('mailbox create @')

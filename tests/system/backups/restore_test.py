@@ -165,7 +165,7 @@ class Faults(harness.Case):
         cluster.cli('subscription create other late')
         harness.until(lambda: all(any(s['name'] == 'late' for s in p['subscriptions'])
                                   for p in cluster.json('mailbox show other')['partitions']), 'the subscription')
-        self.assertIn('would deliver 3 settled messages again', cluster.cli('mailbox export other').stderr)
+        self.assertEqual(cluster.cli('mailbox export other').stdout.count('"settled":["late"]'), 3)
         cluster.cli('mailbox delete other')
         result = cluster.json('restore', self.folder)
         self.assertEqual((result['restored'], result['intact']), (3, ['jobs']))
