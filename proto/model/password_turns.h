@@ -15,6 +15,8 @@
 
 /* So many threads may compute beside the first one; at the start, none. */
 void password_turns_allow(unsigned further);
+/* Also take turns with the other processes that have this file open for writing. Call it before any turn. */
+void password_turns_share(int file);
 
 /* Waits until the caller may compute. Returns the number of its turn, from 1. */
 uint64_t password_turn_begin(void);
