@@ -165,11 +165,16 @@ struct config_errors {
     char warnings[CONFIG_WARNINGS_BYTES_MAX]; /* the same, about a configuration that is valid */
 };
 
-/* Parse `size` bytes of YAML. file_name is only used in error texts. ERR_OK: free *out with
+/* Parse `size` bytes of YAML. file_name is used in error texts. ERR_OK: free *out with
  * config_free. ERR_INVALID: *errors has one line per error, without the last newline, and *out is
  * empty. */
 enum err config_parse(const char *file_name, const void *text, size_t size, struct config *out,
                       struct config_errors *errors);
+/* A running node cannot change its environment or its folders, so only a start refuses doubtful ones. */
+enum config_purpose { CONFIG_TO_CONTINUE, CONFIG_TO_ORDER, CONFIG_TO_START };
+/* config_parse has the first purpose. The others choose where relative paths begin, also for later calls. */
+enum err config_parse_for(enum config_purpose purpose, const char *file_name, const void *text, size_t size,
+                          struct config *out, struct config_errors *errors);
 void config_free(struct config *config);
 static inline struct failure_times config_times(const struct config *config) {
     return failure_times(config->timeout);

@@ -5,14 +5,18 @@
  *
  *   1. MAILROOMD_SECTION_KEY replaces the value of section.key;
  *   2. ${NAME}, ${NAME:-default} and $NAME in a value are expanded, and ~/ at the start of a path;
- *   3. a text for a key that takes several values is split at commas and spaces.
+ *   3. a relative path in the file gets the file's folder in front;
+ *   4. a text for a key that takes several values is split at commas and spaces.
  *
  * Nodes are held by index, because adding one moves the others.
  */
 #include <ctype.h>
+#include <fnmatch.h>
+#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/check.h"
@@ -21,6 +25,9 @@
 
 #define PREFIX          "MAILROOMD"
 #define NAME_CHARACTERS "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789_"
+/* Where the file's relative paths begin. Children and later binaries inherit it, so a node keeps its folders
+ * for as long as it runs. Not set: at the working directory. */
+#define FOLDER_VARIABLE "_MAILROOMD_FOLDER"
 
 enum { ROOT = 1, EXPANDED_BYTES_MAX = 1 << 16 };
 
@@ -53,6 +60,10 @@ static void add_pair(struct reader *r, int mapping, const char *name, int value)
 
 /* ---- variables in values ---- */
 
+static bool is_ours(const char *entry) {
+    return strncmp(entry, PREFIX "_", strlen(PREFIX "_")) == 0;
+}
+
 /* *text points behind a '$', and afterwards behind the reference. */
 static bool expand_one(struct reader *r, size_t line, const char **text, FILE *out) {
     bool braces = **text == '{';
@@ -68,6 +79,9 @@ static bool expand_one(struct reader *r, size_t line, const char **text, FILE *o
         return false;
     }
     const char *value = getenv(name);
+    size_t size = strlen(r->referenced);
+    if (is_ours(name))
+        snprintf(r->referenced + size, sizeof r->referenced - size, "%s=", name);
     *text = end + braces;
     if (value && value[0])
         return fputs(value, out) >= 0;
@@ -167,6 +181,43 @@ static int split(struct reader *r, int node, bool named) {
     return node;
 }
 
+/* ---- relative paths ---- */
+
+static bool is_same_folder(const char *a, const char *b) {
+    struct stat x, y;
+    return stat(a, &x) == 0 && stat(b, &y) == 0 && x.st_dev == y.st_dev && x.st_ino == y.st_ino;
+}
+
+/* A pipe has no folder. Paths stay as short as they are written where they can, because sockets need that. */
+static void choose_folder(const char *file) {
+    const char *slash = strrchr(file, '/');
+    char folder[PATH_MAX];
+    snprintf(folder, sizeof folder, "%.*s", slash ? (int)(slash + 1 - file) : 0, file);
+    bool is_pipe = is_same_folder(folder, "/dev") || is_same_folder(folder, "/dev/fd");
+    if (!slash || is_pipe || is_same_folder(folder, "."))
+        unsetenv(FOLDER_VARIABLE);
+    else
+        setenv(FOLDER_VARIABLE, folder, 1);
+}
+
+/* Returns the node with the path as it counts from the working directory. */
+static int anchor(struct reader *r, int node, bool is_data) {
+    const char *folder = getenv(FOLDER_VARIABLE), *path = config_scalar(node_at(r, node));
+    char anchored[PATH_MAX], shards[PATH_MAX], here[PATH_MAX];
+    if (!folder || !path || path[0] == '/')
+        return node;
+    snprintf(anchored, sizeof anchored, "%s%s", folder, path);
+    snprintf(shards, sizeof shards, "%s/shards", path);
+    bool looks = is_data && r->purpose != CONFIG_TO_CONTINUE && !is_same_folder(path, anchored);
+    if (!looks || access(shards, F_OK) != 0 || !realpath(path, here))
+        return add_text(r, anchored, line_of(node_at(r, node)));
+    if (r->purpose == CONFIG_TO_START)
+        REFUSE(r, node_at(r, node), "this means %.100s, but %.100s has a node's data; write an absolute path",
+               anchored, here);
+    unsetenv(FOLDER_VARIABLE); /* an order goes to the node that runs there */
+    return node;
+}
+
 /* ---- keys from variables ---- */
 
 /* The node for the variable's value, without spaces around it; 0: it is not set, or empty. */
@@ -189,6 +240,8 @@ static int settle_value(struct reader *r, int node, const struct key *key, const
         return 0;
     r->key = key->name;
     node = expand(r, given ? given : node, key->shape == SHAPE_PATH);
+    if (key->shape == SHAPE_PATH && !given)
+        node = anchor(r, node, key->section == SECTION_DATA);
     expand_items(r, node);
     if (key->shape == SHAPE_LIST || key->shape == SHAPE_NAMED)
         node = split(r, node, key->shape == SHAPE_NAMED);
@@ -239,10 +292,6 @@ static int settle_section(struct reader *r, int node, const struct key *keys, co
     return node;
 }
 
-static bool is_ours(const char *entry) {
-    return strncmp(entry, PREFIX "_", strlen(PREFIX "_")) == 0;
-}
-
 bool config_in_environment(void) {
     for (char **entry = environ; *entry; entry++)
         if (is_ours(*entry))
@@ -250,15 +299,29 @@ bool config_in_environment(void) {
     return false;
 }
 
+/* Empty variables, and those that Kubernetes and Docker's links set for a service named mailroomd. */
+static bool is_harmless(const char *entry) {
+    static const char *const forms[] = {"*=",        "*_SERVICE_*=*", "*_PORT=*://*", "*_PORT_[0-9]*=*",
+                                        "*_NAME=/*", "*_ENV_*=*"};
+    for (size_t i = 0; i < sizeof forms / sizeof *forms; i++)
+        if (fnmatch(forms[i], entry, 0) == 0)
+            return true;
+    return false;
+}
+
 void config_apply_environment(struct reader *r, const struct key *keys) {
+    if (r->purpose != CONFIG_TO_CONTINUE)
+        choose_folder(r->file);
     settle_section(r, ROOT, keys, PREFIX);
-    for (char **entry = environ; *entry; entry++) {
+    for (char **entry = environ; *entry && r->purpose == CONFIG_TO_START; entry++) {
         char name[CONFIG_VARIABLE_BYTES];
-        bool known = !is_ours(*entry);
-        snprintf(name, sizeof name, "%.*s", (int)strcspn(*entry, "="), *entry);
+        size_t size = strcspn(*entry, "=");
+        bool known = !is_ours(*entry) || is_harmless(*entry);
+        known |= memmem(r->referenced, strlen(r->referenced), *entry, size + 1) != NULL;
+        snprintf(name, sizeof name, "%.*s", (int)size, *entry);
         for (size_t i = 0; i < r->variables_count && !known; i++)
             known = strcmp(name, r->variables[i]) == 0;
-        if (!known) /* no error, because Kubernetes sets variables for each service's name */
-            config_warn(r, 0, "the environment variable %s names no key and is ignored", name);
+        if (!known)
+            config_refuse(r, 0, "the environment variable %s names no key; correct or remove it", name);
     }
 }

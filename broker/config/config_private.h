@@ -31,6 +31,7 @@ enum {
 struct reader {
     yaml_document_t document;
     const char *file;
+    enum config_purpose purpose;
     struct config_errors *errors;
     struct config *out;
     const char *key; /* the key whose value is being read, for errors; NULL: the file as a whole */
@@ -38,6 +39,7 @@ struct reader {
     unsigned wrong;  /* sections with an error; rules for them are not checked */
     char variables[CONFIG_VARIABLES_MAX][CONFIG_VARIABLE_BYTES];
     size_t variables_count;
+    char referenced[CONFIG_WARNINGS_BYTES_MAX]; /* "NAME=" for each MAILROOMD_... that a value refers to */
     size_t value_bytes; /* of the values so far, with aliases and variables replaced */
 };
 

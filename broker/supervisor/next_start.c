@@ -27,7 +27,7 @@ static _Noreturn void check(const struct supervisor *s, pid_t parent, int answer
     prctl(PR_SET_PDEATHSIG, SIGKILL);
     if (getppid() != parent)
         _exit(1);
-    if (s->o->check_start(s->o->reload_from, s->o->config, &why) == ERR_OK)
+    if (s->o->check_start(s->o->reload_from, &why) == ERR_OK)
         _exit(0);
     _exit(write(answer, why.text, strlen(why.text)) < 0);
 }

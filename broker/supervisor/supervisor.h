@@ -30,9 +30,9 @@ struct supervisor_options {
     /* Check whether `next` may replace the keys in use. Called in a separate process. */
     enum err (*check_keys)(const struct config *config, const struct keys *in_use, const struct keys *next,
                            struct err_detail *detail);
-    /* Check whether the node could start from `file`, or without one from `config`. Called in a separate
-     * process. May be NULL. */
-    enum err (*check_start)(const char *file, const struct config *config, struct err_detail *detail);
+    /* Check whether the node could start from `file`, or without one. Called in a separate process.
+     * May be NULL. */
+    enum err (*check_start)(const char *file, struct err_detail *detail);
     int lock;                                   /* a descriptor that all children inherit, or -1 */
     void (*ready)(const struct config *config); /* may be NULL; called once when every child is ready */
     const char *reload_from;                    /* the configuration file for reloads; NULL: there is none */

@@ -82,7 +82,7 @@ static void end(struct supervisor *s, bool done) {
     u->running = false;
     if (done && u->op.kind == CHILD_ORDER_UPGRADE)
         s->old_libraries = false;
-    if (!done)
+    if (!done || u->op.kind == CHILD_ORDER_UPGRADE) /* a new release may refuse more */
         next_start_doubt(s);
     close_files(u);
     report(s, done ? LOG_INFO : LOG_ERROR, done ? state_word(STATE_DONE) : state_word(STATE_FAILED));

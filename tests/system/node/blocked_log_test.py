@@ -94,7 +94,7 @@ class Log(harness.Case):
 
     def test_a_warning_about_the_configuration_does_not_hold_up_the_start(self):
         reading = self.full_pipe()
-        self.node.env = {'MAILROOMD_UNKNOWN': '1'}
+        self.node.env = {'MAILROOMD_LIMITS_MEMORY': '100000GiB'}
         self.cluster.start()
         self.do('mailbox create q')
         self.copy_to_log(reading)

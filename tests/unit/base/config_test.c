@@ -447,8 +447,9 @@ Test(config, the_environment_can_replace_the_file) {
 Test(config, a_wrong_variable_is_named) {
     setenv("MAILROOMD_LIMIT_MEMORY", "1GiB", 1);
     struct config c = parsed(LEAST);
-    cr_assert(strstr(notes.warnings, "MAILROOMD_LIMIT_MEMORY names no key"));
     config_free(&c);
+    cr_assert_eq(config_parse_for(CONFIG_TO_START, "m", LEAST, strlen(LEAST), &c, &notes), ERR_INVALID);
+    cr_assert(strstr(notes.text, "MAILROOMD_LIMIT_MEMORY names no key"));
     setenv("MAILROOMD_LIMITS_MEMORY", "1MiB", 1);
     cr_assert_eq(config_parse("m", LEAST, strlen(LEAST), &c, &notes), ERR_INVALID);
     cr_assert(strstr(notes.text, "MAILROOMD_LIMITS_MEMORY: memory is 1MiB, expected"), "%s", notes.text);
