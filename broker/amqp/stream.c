@@ -61,13 +61,6 @@ void stream_open(struct stream *s, struct loop *loop, int fd, struct tls_keys *k
     loop_watch_start(loop, &s->watch);
 }
 
-void stream_close(struct stream *s) {
-    loop_watch_stop(s->loop, &s->watch);
-    close(s->watch.fd);
-    tls_free(s->tls);
-    free(s->in.data);
-}
-
 /* ---- the socket ---- */
 
 void stream_fired(struct stream *s, short ready) {
@@ -110,6 +103,17 @@ static bool flush(struct stream *s) {
         return false;
     out->size = s->sent = 0;
     return true;
+}
+
+void stream_close(struct stream *s) {
+    if (s->tls && s->secured && !s->failed) {
+        tls_end(s->tls);
+        flush(s);
+    }
+    loop_watch_stop(s->loop, &s->watch);
+    close(s->watch.fd);
+    tls_free(s->tls);
+    free(s->in.data);
 }
 
 /* Receive more ciphertext if the previous bytes were read. */

@@ -23,6 +23,7 @@
 #include "base/xalloc.h"
 #include "client/cli/cli.h"
 #include "model/login.h"
+#include "wire/tls.h"
 
 enum { NODES_MAX = 128, PATH_BYTES = 1200, FILE_BYTES_MAX = 256 * 1024 };
 
@@ -199,6 +200,9 @@ static int add_node(const struct cli *cli, const char *dir, const char *cluster,
                     const struct node_hosts *node, const struct certificate_pair *authority) {
     char folder[PATH_BYTES];
     snprintf(folder, sizeof folder, "%.900s/%s", dir, node->name);
+    for (size_t i = 0; i < node->count; i++)
+        if (strchr(node->hosts[i], '_'))
+            cli_warn(cli, "%s: " TLS_NAME_RULE, node->hosts[i]);
     int code = make_folder(cli, folder);
     return code == EXIT_DONE ? write_node(cli, dir, cluster, node, authority) : code;
 }

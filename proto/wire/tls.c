@@ -288,6 +288,8 @@ static enum tls_step fail(struct tls *t, int rv) {
         gnutls_alert_send_appropriate(t->session, rv);
     if (rv == GNUTLS_E_CERTIFICATE_REQUIRED || rv == GNUTLS_E_NO_CERTIFICATE_FOUND)
         err_set(&t->failure, ERR_UNTRUSTED, "the peer has no certificate");
+    else if (rv == GNUTLS_E_RECEIVED_DISALLOWED_NAME)
+        err_set(&t->failure, ERR_PROTOCOL, "the client asks for a host name that is not valid. " TLS_NAME_RULE);
     else if (t->side == TLS_SERVER_OPEN && !t->keys->allows_1_2 &&
              (rv == GNUTLS_E_NO_CIPHER_SUITES || rv == GNUTLS_E_UNSUPPORTED_VERSION_PACKET))
         err_set(&t->failure, ERR_PROTOCOL,
@@ -392,7 +394,7 @@ struct tls *tls_new(struct tls_keys *keys, enum tls_side side, const struct tls_
     t->either = peer->either;
     if (t->either)
         use_authorities(t, NULL, send_authorities);
-    else if (t->host[0])
+    else if (t->host[0] && !strchr(t->host, '_')) /* see TLS_NAME_RULE */
         gnutls_server_name_set(t->session, GNUTLS_NAME_DNS, t->host, strlen(t->host));
     return t;
 }
@@ -459,6 +461,10 @@ bool tls_write(struct tls *t, const void *from, size_t size) {
         size -= (size_t)rv;
     }
     return true;
+}
+
+void tls_end(struct tls *t) {
+    gnutls_bye(t->session, GNUTLS_SHUT_WR);
 }
 
 const struct err_detail *tls_failure(const struct tls *tls) {

@@ -29,6 +29,9 @@ enum {
     TLS_BINDING_BYTES = 32
 };
 
+/* GnuTLS ends such a handshake, and lets no program replace its check. */
+#define TLS_NAME_RULE "AMQP and HTTPS clients need a name without an underscore, or an address"
+
 /* For GnuTLS. Version 1.2 also has only forward secrecy and authenticated ciphers. */
 #define TLS_CIPHERS    "-CIPHER-ALL:+AES-128-GCM:+AES-256-GCM:+CHACHA20-POLY1305"
 #define TLS_GROUPS     "-GROUP-ALL:+GROUP-X25519:+GROUP-SECP256R1:+GROUP-SECP384R1:+GROUP-SECP521R1:+GROUP-X448"
@@ -111,6 +114,8 @@ enum tls_step tls_handshake(struct tls *tls);
 enum tls_step tls_read(struct tls *tls, void *to, size_t *size);
 /* Encrypt everything into tls_out. False: TLS_FAILED. */
 bool tls_write(struct tls *tls, const void *from, size_t size);
+/* Put the notice into tls_out that nothing more is written. */
+void tls_end(struct tls *tls);
 struct tls_bytes *tls_out(struct tls *tls);
 
 /* After TLS_FAILED. ERR_UNTRUSTED: one side does not accept the other's certificate. */

@@ -177,6 +177,24 @@ class Ends(Case):
                         context.wrap_socket(plain, server_hostname=self.node.address) as secure:
                     self.assertEqual(secure.version(), 'TLSv1.3')
 
+    def test_the_amqp_port_announces_the_end_of_tls(self):
+        self.cluster.start()
+        context = self.cluster.ssl_context()
+        context.options &= ~ssl.OP_IGNORE_UNEXPECTED_EOF
+        with socket.create_connection((self.node.address, self.node.amqp_port), harness.PATIENCE) as plain, \
+                context.wrap_socket(plain, server_hostname=self.node.address, suppress_ragged_eofs=False) as secure:
+            secure.sendall(b'AMQP\0\0\0\0')
+            self.assertEqual(secure.makefile('rb').read()[:4], b'AMQP')
+
+    def test_a_host_name_with_an_underscore_is_explained(self):
+        made = harness.run([harness.MAILROOM, 'certificate', 'add', self.cluster.secure, '--node', 'n2=a,b_c'])
+        self.assertRegex(made.stderr, 'b_c: .* underscore')
+        self.cluster.start()
+        with socket.create_connection((self.node.address, self.node.amqp_port), harness.PATIENCE) as plain, \
+                self.assertRaises(ssl.SSLError):
+            self.cluster.ssl_context().wrap_socket(plain, server_hostname='b_c')
+        until(lambda: 'without an underscore' in self.node.log(), 'the reason')
+
 
 class UnreadableFiles(Case):
     def test_an_io_error_is_no_wrong_configuration(self):
