@@ -358,7 +358,7 @@ groups:
       # Programs declare when they connect, which may be before the first scrape of a new process.
       - alert: MailroomDeclarationIgnored
         expr: >
-          sum without (role, index) (
+          sum without (role, exported_role, index) (
             increase(mailroom_ignored_declarations_total[1h]) > 0
             or (mailroom_ignored_declarations_total > 0 and time() - mailroom_process_start_time_seconds < 3600))
         labels: {severity: warning}

@@ -60,20 +60,20 @@ groups:
       # Many queries join with this series. Its node is the instance, and its cluster is the job.
       - record: rabbitmq_identity_info
         expr: >
-          label_join(label_join(group without (role, index, version) (mailroom_build_info),
+          label_join(label_join(group without (role, exported_role, index, version) (mailroom_build_info),
             "rabbitmq_node", "", "instance"), "rabbitmq_cluster", "", "job")
       - record: rabbitmq_connections
-        expr: sum without (role, index) (mailroom_amqp_connections)
+        expr: sum without (role, exported_role, index) (mailroom_amqp_connections)
       - record: rabbitmq_disk_space_available_bytes
-        expr: min without (role, index) (mailroom_disk_free_bytes)
+        expr: min without (role, exported_role, index) (mailroom_disk_free_bytes)
       - record: rabbitmq_disk_space_available_limit_bytes
-        expr: max without (role, index) (mailroom_disk_reserved_bytes)
+        expr: max without (role, exported_role, index) (mailroom_disk_reserved_bytes)
       - record: rabbitmq_alarms_free_disk_space_watermark
-        expr: max without (role, index) (mailroom_disk_full)
+        expr: max without (role, exported_role, index) (mailroom_disk_full)
       # The memory of the stored messages, because that is what stops publishers when it reaches its limit.
       - record: rabbitmq_process_resident_memory_bytes
-        expr: sum without (role, index) (mailroom_backlog_memory_bytes)
+        expr: sum without (role, exported_role, index) (mailroom_backlog_memory_bytes)
       - record: rabbitmq_resident_memory_limit_bytes
-        expr: max without (role, index) (mailroom_backlog_memory_limit_bytes)
+        expr: max without (role, exported_role, index) (mailroom_backlog_memory_limit_bytes)
       - record: rabbitmq_alarms_memory_used_watermark
-        expr: max without (role, index) (mailroom_memory_full)
+        expr: max without (role, exported_role, index) (mailroom_memory_full)

@@ -132,6 +132,17 @@ tests:
           - {labels: 'rabbitmq_alarms_free_disk_space_watermark{job="mq",instance="n1"}', value: 1}
           - {labels: 'rabbitmq_alarms_memory_used_watermark{job="mq",instance="n1"}', value: 1}
 
+  - name: a target with its own label role
+    interval: 1m
+    input_series:
+      - {series: 'mailroom_build_info{job="mq",instance="n1",role="x",exported_role="shard",index="0"}', values: '1'}
+      - {series: 'mailroom_build_info{job="mq",instance="n1",role="x",exported_role="amqp",index="0"}', values: '1'}
+    promql_expr_test:
+      - expr: count(rabbitmq_identity_info)
+        eval_time: 0m
+        exp_samples:
+          - {labels: '{}', value: 1}
+
   - name: a real RabbitMQ in the same Prometheus is left alone
     interval: 1m
     input_series:
