@@ -19,10 +19,11 @@ bool definitions_write(FILE *to, json_t *root, bool json);
 
 struct apply_mode {
     bool dry_run, yes;
-    enum price_limit keeps; /* these four as in definitions_options */
+    enum price_limit keeps; /* these five as in definitions_options */
     bool keeps_declared;
     const char *keeps_password;
     const struct restoring *restoring;
+    const struct applied *applied;
     /* Not NULL: gets the result, which the caller frees. Then only problems and the text of a dry run are
      * printed. */
     struct definitions_result *result;

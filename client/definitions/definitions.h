@@ -22,7 +22,15 @@ struct restoring {
     json_t *kept_users; /* gets a text for each user that is not restored */
 };
 
+/* The record of the users' entries (applied.c). */
+struct applied {
+    uint8_t salt[16];
+    json_t *lines; /* as keys. With the line "all", every part counts as applied */
+    json_t *next;  /* gets the lines for this document as values */
+};
+
 struct definitions_options {
+    const struct applied *applied;     /* may be NULL */
     const struct restoring *restoring; /* may be NULL */
     const char *vhost;                 /* for the entries of a RabbitMQ file that name none; may be NULL */
     bool only_vhost;                   /* an entry outside `vhost` is an error */

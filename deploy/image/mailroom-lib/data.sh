@@ -4,7 +4,7 @@
 
 is_in_volume() { # PATH, which need not exist
     local path=$1
-    until [ "$path" = / ] || mountpoint -q "$path"; do path=$(dirname "$path"); done
+    until [ "$path" = / ] || findmnt --mountpoint "$path" >/dev/null; do path=$(dirname "$path"); done
     [ "$path" != / ]
 }
 
@@ -19,12 +19,15 @@ rabbitmq_folders() {
     done
     awk '$5 ~ "^/var/lib/rabbitmq(/|$)" { print $5 }' /proc/self/mountinfo | sort | while read -r folder; do
         for key in "" "$@"; do
-            [[ -d $folder && ($folder =~ ^/var/lib/rabbitmq(/mnesia(/.*)?)?$ || ${conf[${key:-.}]:-}/ = "$folder"/*) ]] ||
+            [[ ! -f $folder && ($folder =~ ^/var/lib/rabbitmq(/mnesia(/.*)?)?$ || ${conf[${key:-.}]:-}/ = "$folder"/*) ]] ||
                 continue
             echo "$folder" && break
         done
     done
 }
+
+# Without the capability DAC_OVERRIDE, root sees less than the node's user.
+has_data() { [ -e "$1/shards" ] || "${unprivileged[@]}" test -e "$1/shards"; }
 
 choose_data() {
     local key folder file folders others=() keys=(RABBITMQ_{MNESIA_BASE,MNESIA_DIR,QUORUM_DIR} mnesia.dir {raft,ra}.data_dir)
@@ -34,20 +37,32 @@ choose_data() {
     [ ${#folders[@]} != 0 ] || return 0
     for key in "${keys[@]}"; do forget "$key"; done
     for folder in "${folders[@]}" "${folders[0]}"; do
-        [ ! -e "$folder/mailroom/shards" ] || break
+        ! has_data "$folder/mailroom" || break
     done
-    if [ -e "$MAILROOMD_DATA/shards" ]; then
-        warn "the volume at $folder is not used, because $MAILROOMD_DATA has data already"
-        return
-    fi
-    MAILROOMD_DATA=$folder/mailroom
     for file in "$folder"/*; do
         # a new volume gets the image's empty folder mnesia
-        [[ $file = "$MAILROOMD_DATA" || $file = */lost+found || -n $(find "$file" -prune -type d -empty 2>/dev/null) ]] ||
+        [[ $file = "$folder/mailroom" || $file = */lost+found || -n $(find "$file" -prune -type d -empty 2>/dev/null) ]] ||
             others+=("${file##*/}")
     done
-    [ ${#others[@]} = 0 ] || warn "$folder has files of RabbitMQ (${others[*]}). They are left alone:" \
-        "its queues, messages and users are not taken over. See the manual's page \"Coming from RabbitMQ\""
+    if ! has_data "$MAILROOMD_DATA"; then
+        MAILROOMD_DATA=$folder/mailroom
+        [ ${#others[@]} = 0 ] || warn "$folder has files of RabbitMQ (${others[*]}). They are left alone:" \
+            "its queues, messages and users are not taken over. See the manual's page \"Coming from RabbitMQ\""
+    elif has_data "$folder/mailroom" || { [ ${#others[@]} = 0 ] && "${unprivileged[@]}" test -r "$folder"; }; then
+        fail "$MAILROOMD_DATA has data, but the volume at $folder seems meant for them. Move them to" \
+            "$folder/mailroom, or set MAILROOMD_DATA to '$folder/mailroom' or to '$MAILROOMD_DATA/'"
+    else
+        warn "the volume at $folder is not used, because $MAILROOMD_DATA has data already"
+    fi
+}
+
+# The image's own MAILROOMD_DATA wins over a configuration file.
+check_data_of_file() { # ARGUMENT OF THE NODE...
+    local named option=' --config[ =]([^ ]+)'
+    [[ ${MAILROOMD_DATA:-} = /var/lib/mailroom && $* != *--data* && " $*" =~ $option ]] || return 0
+    named=$(sed -nE "s|^data: *[\"']?(/[^\"'#[:space:]]+).*|\\1|p" "${BASH_REMATCH[1]}") || return 0
+    [[ ${named%/} = @(|"$MAILROOMD_DATA"|"$MAILROOMD_DATA"/*) ]] || ! is_in_volume "$named" ||
+        fail "the file names $named for the data, but the image uses $MAILROOMD_DATA: choose one with --data"
 }
 
 # Root goes down one folder at a time, so that no symbolic link can lead it elsewhere.
@@ -57,25 +72,27 @@ enter_folder() { # PATH
     cd /
     for part in "${parts[@]}"; do
         expected+=/$part
-        [[ -e $part || -L $part ]] || mkdir -m 755 -- "$part" || fail "cannot create the data folder $1"
-        if [ -L "$part" ] || ! cd -P "./$part" || [ "$PWD" != "$expected" ]; then
-            fail "$expected is a symbolic link or a file, expected a folder for the data"
-        fi
+        [[ -e $part || -L $part ]] || mkdir -m 755 -- "$part" || fail "cannot create the data folder $1$needs"
+        [[ -L $part || ! -d $part ]] || cd -P "./$part" || fail "cannot enter $expected$needs"
+        [ "$PWD" = "$expected" ] || fail "$expected is a symbolic link or a file, expected a folder for the data"
     done
 }
 
 take_over() { # PATH
-    local before=$PWD
+    local before=$PWD foreign needs=". Root needs a writable volume, and the capabilities CHOWN and DAC_OVERRIDE"
+    "${unprivileged[@]}" mkdir -m 750 "$1" 2>/dev/null || true
+    foreign=$("${unprivileged[@]}" env -C / find "$1" -xdev ! -user "$owner" -print -quit 2>&1) || true
+    [[ -n $foreign || -L $1 ]] || return 0
     enter_folder "$1"
     if [ -z "$(find . -mindepth 1 -maxdepth 1 ! -name lost+found)" ]; then
-        chmod 750 .
+        chmod 750 . 2>/dev/null || true # another owner's folder needs the capability FOWNER
     elif [[ $1 != */mailroom && (! -e shards || -e mnesia) ]]; then
         "${unprivileged[@]}" test -w . || fail "$1 has files of others: let MAILROOMD_DATA name a folder of its own"
         cd "$before" && return
     fi
     # a file with a second name may be someone else's
     PATH=/usr/bin:/bin find . -xdev ! -user "$owner" \( -type d -o -links 1 \) -execdir chown -h "$owner:$owner" {} + ||
-        "${unprivileged[@]}" test -w . || fail "cannot give the data folder $1 to user $owner"
+        "${unprivileged[@]}" test -w . || fail "cannot give the data folder $1 to user $owner$needs"
     if "${unprivileged[@]}" test -x "$1"; then
         cd "$before" || exit
     else

@@ -9,9 +9,22 @@ own_login="" # set if a variable MAILROOM_DEFAULT_* has a part of the login
 is_readable() { # FILE; false if it is missing
     [ -f "$1" ] || return 1
     [ -r "$1" ] || { refuse "$1" "user $EUID cannot read it" && return 1; }
+    check_text "$1" "$1"
 }
 
-text_of() { sed '1s/^\xef\xbb\xbf//; s/\r$//; s/\r/\n/g' "$1"; }
+text_of() { # FILE
+    case $(od -An -N4 -tx1 "$1" | tr -d ' ') in
+    fffe0000 | 0000feff) iconv -f UTF-32 -t UTF-8 "$1" ;;
+    fffe* | feff*) iconv -f UTF-16 -t UTF-8 "$1" ;;
+    *) cat "$1" ;;
+    esac | LC_ALL=C sed '1s/^\xef\xbb\xbf//; s/\r$//; s/\r/\n/g'
+}
+
+check_text() { # NAME FILE
+    local zeros
+    zeros=$(text_of "$2" | tr -dc '\0' | wc -c) || zeros=unknown
+    [ "$zeros" = 0 ] || fail "$1: expected UTF-8, or UTF-16 with a byte order mark"
+}
 
 forget() { # KEY, with those below it
     local key
@@ -29,6 +42,8 @@ read_value() { # KEY TEXT
     else
         text=${text%%#*}
         text=${text%"${text##*[![:space:]]}"}
+        [[ $1 != default_@(user|pass|vhost|users.*.password) || $text != @(\"*\"|'“'*'”'|*$'\xc2\xa0'*) ]] ||
+            fail "$1 has double quotes or a no-break space. Remove them, or put '...' around a value that needs them"
     fi
     while [[ $text =~ $variable ]]; do
         text=${BASH_REMATCH[1]} value=$(printenv "${BASH_REMATCH[2]}" || true)${BASH_REMATCH[3]}$value
@@ -112,7 +127,8 @@ read_variable() { # KEY NAME
     if [ -n "${!file:-}" ]; then
         [ -z "$text" ] || fail "$name and $file are both set, expected only one of them"
         [[ -f ${!file} && -r ${!file} ]] || fail "$file: user $EUID cannot read the file ${!file}"
-        text=$(<"${!file}") text=${text%$'\r'}
+        check_text "$file" "${!file}"
+        text=$(text_of "${!file}")
     fi
     [ -z "$text" ] || conf[$1]=$text
     unset "$name" "$file"

@@ -6,8 +6,9 @@
 #   ignored login       the definitions have taken the place of RabbitMQ's default login
 #   untouched login     the same, but other nodes were there first and may use that login, so its password stays
 #   DIGEST KIND NAME    the setting of this kind for this user, as it was followed last
+#   FLAG loopback NAME  whether the image has last confined this user to loopback addresses
 #
-# A folder of release 0.6.0 has no such file.
+# A folder of release 0.6.0 has no such file. The file container-definitions is the record of `definitions apply`.
 # shellcheck shell=bash disable=SC2154
 
 declare -A recorded=()
@@ -23,22 +24,31 @@ read_record() {
 }
 
 # A full disk does not stop the start, because only a running node can free space.
+store() { # NAME; the text is on standard input
+    local file=$data_folder/$1
+    (umask 077 && cat >"$file.new" && sync "$file.new" && mv "$file.new" "$file" && sync "$data_folder") ||
+        warn "cannot write $file, so the next start may set users again"
+}
+
+random_salt() { od -An -N16 -tx1 /dev/urandom | tr -d ' '; }
+
 write_record() {
-    local key file=$data_folder/container-defaults
+    local key
     for key in "${!recorded[@]}"; do
         printf '%s %s\n' "${recorded[$key]}" "$key"
-    done | (umask 077 && cat >"$file.new" && sync "$file.new" && mv "$file.new" "$file" && sync "$data_folder") ||
-        warn "cannot write $file, so the next start may set the default users again"
+    done | store container-defaults
 }
 
 # Call it before the node first runs.
 begin_record() {
     [ ! -e "$data_folder/shards" ] || return 0
+    rm -f "$data_folder/container-definitions"
     recorded=([first-start]=new)
     write_record
 }
 
 end_first_start() {
+    [ -e "$data_folder/container-definitions" ] || random_salt | store container-definitions
     read_record
     [ -n "${recorded[first-start]:-}" ] || return 0
     unset 'recorded[first-start]'
@@ -49,7 +59,7 @@ end_first_start() {
 # 64 MiB, as much memory as a guess against the user's key takes.
 slow_digest() { # EARLIER
     local setting=$1
-    [[ $setting = \$y\$* ]] || setting=\$y\$jBT\$$(od -An -N16 -tx1 /dev/urandom | tr -d ' ')
+    [[ $setting = \$y\$* ]] || setting=\$y\$jBT\$$(random_salt)
     sha256sum | LC_ALL=C perl -e 'print crypt(<STDIN>, $ARGV[0])' "$setting" | grep '^[$]y'
 }
 

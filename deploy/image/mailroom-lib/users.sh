@@ -6,7 +6,8 @@
 ignored_user="" # the name of the login, if the definitions take its place
 kept_user=""    # the user whose password the definitions do not replace
 latecomer=""    # set if the folder is new, but users of its cluster have been changed or deleted
-guest_known=""  # set if guest is a default user that an earlier start has set up
+unrecorded=""   # set if users have been changed or deleted, and this folder does not know what was applied before
+new_guest=""    # set if this start may create guest
 
 has_user() { # NAME
     local reply
@@ -110,13 +111,43 @@ drop_previous_login() {
 
 prepare_users() { # FILE OF DEFINITIONS...
     read_record
-    [ -z "$user${more_users[*]}" ] || meet_cluster
+    meet_cluster
+    unrecorded=$latecomer
+    if [[ -z ${recorded[first-start]:-} && ! -e $data_folder/container-definitions ]]; then
+        [[ $(client --json user list) = *'"edited":false'* ]] || unrecorded=yes
+        [ -z "$definitions" ] || recorded[loopback guest]=false # release 0.7.0 has opened that user
+        write_record
+    fi
     if [ -n "$user" ]; then
         decide_on_login "$@"
         choose_login
     fi
     drop_previous_login
-    ! is_remembered guest || guest_known=yes
+    [[ -z ${recorded[first-start]:-} ]] && has_user guest || new_guest=yes
+}
+
+# ---- the definitions ----
+
+# Each file is compared with the record of the last start, and leaves its own in $state.
+apply_definitions() { # FILE...
+    local file apply count=0 record=$data_folder/container-definitions
+    if [ -e "$record" ]; then cp "$record" "$state/last"; else random_salt >"$state/last"; fi
+    [ -z "$unrecorded" ] || echo all >>"$state/last"
+    # a deleted login that gets another password returns with the rights of the definitions
+    if [ -n "$user" ] && ! has_user "$user" && [ -z "$latecomer" ] && differs password "$user" "$password"; then
+        name=$user awk 'substr($0, 34) != ENVIRON["name"]' "$state/last" >"$state/rest"
+        mv "$state/rest" "$state/last"
+    fi
+    for file; do
+        cp "$state/last" "$state/applied.$((++count))"
+        apply=(client definitions apply --at-start --record "$state/applied.$count")
+        apply+=(${kept_user:+--keep-password "$kept_user"} "$file")
+        # the other nodes of a cluster may create the same things at this moment
+        "${apply[@]}" || { [ -n "$members" ] && "${apply[@]}"; } || fail "cannot load the definitions $file"
+    done
+    [[ -z $unrecorded || $# = 0 ]] || warn "the definitions' users are taken as applied, because the cluster's" \
+        "users have been edited. If the file has newer ones, run: mailroom definitions apply FILE"
+    [ $# = 0 ] || awk '!seen[$0]++' "$state"/applied.* | store container-definitions
 }
 
 # ---- after the definitions ----
@@ -205,15 +236,31 @@ set_up_default_user() { # NAME PASSWORD TAGS PERMISSION PATTERN
     remember "$1"
 }
 
+# The definitions' guest may log in from other hosts only while it is the sole user.
+choose_for_guest() {
+    [[ $security = own && -n $definitions && ! -v confined[guest] ]] || return 0
+    ! is_remembered guest && has_user guest || return 0
+    if [ "$(client --json user list | grep -o '{"name":' | wc -l)" = 1 ]; then
+        [ -z "$new_guest" ] || confined[guest]=false
+    elif [ "${recorded[loopback guest]:-}" = false ]; then
+        confined[guest]=true
+        warn "guest can log in only locally, because there are other users; see loopback_users.guest"
+    fi
+}
+
 confine_users() {
     local name
-    if [[ $security = own && -n $definitions && ! -v confined[guest] && -z $guest_known ]] && has_user guest; then
-        confined[guest]=false
-        warn "guest may log in from other hosts, as in RabbitMQ's image"
-    fi
+    [ -z "$new_guest" ] || unset 'recorded[loopback guest]'
+    choose_for_guest
     for name in "${!confined[@]}"; do
         if has_user "$name"; then
-            client user update "--$([ "${confined[$name]}" = true ] || echo no-)local" -- "$name" >/dev/null
+            if [ "${confined[$name]}" = true ]; then
+                client user update --local -- "$name" >/dev/null
+            elif [[ ${recorded[loopback $name]:-} != false && -z $unrecorded ]]; then
+                client user update --no-local -- "$name" >/dev/null
+            fi
+            recorded[loopback $name]=${confined[$name]}
+            write_record
         elif [[ ${confined[$name]} = true && $name != guest && $name != "$ignored_user" ]] && ! is_remembered "$name"; then
             refuse "loopback_users.$name" "there is no such user yet, and a later one could log in from anywhere"
         fi

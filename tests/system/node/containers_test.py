@@ -14,6 +14,7 @@ import signal
 import socket
 import ssl
 import sys
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import harness
@@ -50,8 +51,9 @@ class Engine(harness.Case):
         self.addCleanup(network.sh, 'umount /etc/hosts')
 
     def run_container(self, name, environment, aliases='', mounts=(), host=None, etc=None,
-                      root=False, command=COMMAND):
-        """Each start gets a new address. etc: a folder with more files for /etc. root: the target rabbitmq."""
+                      root=False, command=COMMAND, rights=()):
+        """Each start gets a new address. etc: a folder with more files for /etc. root: the target rabbitmq.
+        rights: options of setpriv for that target."""
         host, data = host or self.net.host(), self.folder / name
         self.hosts[name] = f'{host.address} {name} {aliases}\n'
         Path('/etc/hosts').write_text(''.join(self.hosts.values()))
@@ -70,8 +72,8 @@ class Engine(harness.Case):
         self.place.cleanup.callback(lambda path: sys.stderr.write(path.read_text()), self.log)
         self.running[name] = self.place.spawn(
             [*host.prefix, 'unshare', '--uts', '--pid', '--kill-child', '--mount-proc', 'sh', '-ec', '\n'.join(script),
-             'sh', 'setpriv', *([] if root else [f'--reuid={self.uid}', f'--regid={self.gid}']), '--clear-groups',
-             '--pdeathsig=KILL', 'env', '-i', *variables, *command], stdout=log, stderr=log)
+             'sh', 'setpriv', *(rights if root else [f'--reuid={self.uid}', f'--regid={self.gid}']),
+             '--clear-groups', '--pdeathsig=KILL', 'env', '-i', *variables, *command], stdout=log, stderr=log)
         return host
 
     def first_process(self, name):
@@ -174,7 +176,7 @@ class OneContainer(Engine):
         etc = self.folder / f'etc{len(self.net.hosts)}'
         for path, text in (files or {}).items():
             (etc / path).parent.mkdir(parents=True, exist_ok=True)
-            (etc / path).write_text(text)
+            (etc / path).write_bytes(text if isinstance(text, bytes) else text.encode())
         self.host = self.run_container('mq', {'MAILROOMD_SHARDS': 1, **environment}, mounts=mounts,
                                        etc=files and etc, **options)
 
@@ -270,7 +272,7 @@ class InPlaceOfRabbitMQ(OneContainer):
             self.assertIsNone(connection.channel().basic_get('orders')[0])
             with self.assertRaisesRegex(pika.exceptions.ChannelClosedByBroker, '403'):
                 connection.channel().queue_declare('more')
-        self.connect('guest', 'old', 'shop').close()
+        self.expect_refused('guest', 'old')
         self.assertIn('net_ticktime is ignored', self.log.read_text())
 
     def test_ports_tls_access_and_timeouts(self):
@@ -361,6 +363,89 @@ class InPlaceOfRabbitMQ(OneContainer):
         self.assertEqual({path.stat().st_uid for path in (volume, volume / 'mnesia', volume / 'mnesia/theirs')}, {999})
         self.assertEqual(volume.stat().st_mode & 0o777, 0o700)
         self.stop_container('mq')
+
+    def start_and_stop(self, **options):
+        self.launch({'MAILROOMD_INSECURE': 'true'}, **options)
+        self.connect('guest', 'guest').close()
+        self.stop_container('mq')
+
+    def test_a_volume_that_is_added_later_is_not_passed_over(self):
+        volume = self.folder / 'volume'
+        network.sh(f'install -d -o {self.uid} {volume} {volume}/mnesia')
+        mounts, both = [(volume, '/var/lib/rabbitmq')], '/var/lib/mailroom has data.* /var/lib/rabbitmq '
+        self.start_and_stop()
+        self.expect_end(both, self.LOGIN, mounts=mounts)
+        (volume / 'mnesia/theirs').touch()
+        self.start_and_stop(mounts=mounts)
+        network.sh(f'cp -a {self.folder}/mq {volume}/mailroom')
+        self.expect_end(both, self.LOGIN, mounts=mounts)
+        self.launch({**self.LOGIN, 'MAILROOMD_DATA': '/var/lib/mailroom/'}, mounts=mounts)
+        self.connect('admin', self.PASSWORD).close()
+
+    def test_the_volume_of_a_configuration_file_is_not_passed_over(self):
+        (self.folder / 'volume').mkdir()
+        self.expect_end('names /var/lib/mq/data .* uses /var/lib/mailroom', {},
+                        files={'n.yaml': 'data: /var/lib/mq/data'}, mounts=[(self.folder / 'volume', '/var/lib/mq')],
+                        command=['mailroom-entry', '--config', '/etc/n.yaml'])
+
+    def test_a_volume_behind_a_closed_folder_is_not_passed_over(self):
+        network.sh(f'mkdir -m 777 {self.folder}/volume')
+        for path in '/var/lib/rabbitmq/mnesia', '/var/lib/queues/mnesia':
+            script = f'chmod 700 {path}/..; exec setpriv --reuid={self.uid} mailroom-entry'
+            self.expect_end(f'cannot write to the volume at {path}', {**self.LOGIN, 'RABBITMQ_MNESIA_BASE': path},
+                            mounts=[(self.folder / 'volume', path)], root=True, command=['sh', '-c', script])
+
+    def test_root_with_few_capabilities(self):
+        volume = self.folder / 'volume'
+        volume.mkdir()
+        self.folder.chmod(0o755)
+        options = dict(root=True, rights=['--bounding-set=-all,+chown,+setuid,+setgid'],
+                       mounts=[(volume, '/var/lib/rabbitmq')])
+        for _ in range(2):
+            self.start_and_stop(**options)
+        network.sh(f'chown -R 999 {volume}/mailroom')
+        self.expect_end('cannot enter .*DAC_OVERRIDE', self.LOGIN, **options)
+
+    def test_a_signal_before_the_node_runs_ends_the_container(self):
+        pipe = self.folder / 'pipe'
+        os.mkfifo(pipe, 0o644)
+        self.launch(self.LOGIN, {'rabbitmq/rabbitmq-env.conf': f'cat {pipe}'})
+        writer = harness.until(lambda: os.open(pipe, os.O_WRONLY | os.O_NONBLOCK), 'the entry point')
+        os.kill(self.first_process('mq'), signal.SIGTERM)
+        os.close(writer)
+        self.assertEqual(self.running['mq'].wait(harness.PATIENCE), 143)
+
+    def test_files_as_windows_saves_them(self):
+        secret = {'RABBITMQ_DEFAULT_PASS_FILE': '/etc/secret'}
+        for encoding in 'utf-8-sig', 'utf-16':
+            self.launch(secret, {'secret': f'{encoding} é\r\n'.encode(encoding),
+                                 'rabbitmq/rabbitmq.conf': 'default_user = \'"shop"\'\r\n'.encode(encoding)})
+            self.connect('"shop"', f'{encoding} é').close()
+            self.stop_container('mq')
+        for content in 'secret'.encode('utf-16-le'), 'secret'.encode('utf-16')[:-1]:
+            self.expect_end('PASS_FILE: expected UTF-8', secret, files={'secret': content})
+        for value in '"secret"', '“secret”', 'secret\N{NO-BREAK SPACE}':
+            self.expect_end('default_pass has double quotes or a no-break space', {},
+                            files={'rabbitmq/rabbitmq.conf': f'default_pass = {value}'})
+
+    def test_logins_fit_a_small_container(self):
+        group = self.folder / 'cgroup'
+        group.mkdir()
+        (group / 'memory.max').write_text(str(128 << 20))
+        self.launch(self.LOGIN, mounts=[(group, '/sys/fs/cgroup')])
+        harness.until(lambda: 'Server startup complete' in self.log.read_text(), 'the start')
+        first = self.first_process('mq')
+        children = Path(f'/proc/{first}/task/{first}/children').read_text().split()
+        states = [Path(f'/proc/{pid}/status') for pid in children if 'role' in Path(f'/proc/{pid}/cmdline').read_text()]
+        at_once = set()
+        with ThreadPoolExecutor() as pool:
+            logins = [pool.submit(lambda: self.connect('admin', self.PASSWORD).close()),
+                      pool.submit(self.status, '/api/overview', 'mq', 'admin:' + self.PASSWORD)]
+            while not all(login.done() for login in logins):
+                sizes = [int(re.search(r'RssAnon:\s+(\d+)', state.read_text())[1]) for state in states]
+                at_once.add(sum(kib > 48 << 10 for kib in sizes))
+        self.assertEqual([login.result() for login in logins], [None, 200])
+        self.assertEqual(max(at_once), 1, 'processes that check a password')
 
     def has_record(self, volume, root, **environment):
         """Runs a node, which must report RabbitMQ's version. True: its folder has the file for a rollback."""

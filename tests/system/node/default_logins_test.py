@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # tests/run: slow
-"""The image's login and `default_users` apply at the first start, and later only when their settings change."""
+"""The image's login, `default_users` and the users of its definitions apply at the first start, and later only when
+their settings change."""
 
 import json
 import shutil
@@ -103,7 +104,7 @@ class Alone(OneContainer):
             self.assertRegex(self.log.read_text(), 'warning: default_user .* ignored')
             self.assertEqual(list(self.users()), ['shop'])
             self.connect('shop', 'exported').close()
-            self.edit('delete shop')
+        self.edit('delete shop')
         for _ in range(2):
             self.restart(variables('second', 'shop', 'MAILROOM'), LOADS, export('shop'))
             self.connect('shop', 'second').close()
@@ -174,6 +175,64 @@ class Alone(OneContainer):
         edited = self.edit('update guest --local')
         self.restart(variables(user='guest'), LOADS, export('shop'))
         self.assertEqual(self.users()['guest'], edited['guest'])
+
+    def test_definitions_apply_only_what_has_changed_of_a_user(self):
+        def file(password, *patterns):
+            rules = [{'pattern': pattern, 'rights': ['consume']} for pattern in patterns]
+            return json.dumps({'users': {'app': {'password': password, 'observe': True, 'rules': rules},
+                                         'leaver': {'password': password, 'rules': rules}}})
+        login = variables(prefix='MAILROOM')
+        self.restart(login, LOADS, file('first', 'a'))
+        edited = self.edit('delete leaver', "update app --password --no-observe --consume ''")
+        self.restart(login, LOADS, file('first', 'a'))
+        self.assertEqual(self.users(), edited)
+        self.assertIn('leaver stays deleted', self.log.read_text())
+        self.restart(login, LOADS, file('first', 'a', 'b'))
+        users = self.users()
+        self.assertEqual([rule['pattern'] for rule in users['app']['rules']], ['b'])
+        self.assertEqual({**users, 'app': {**users['app'], 'rules': []}}, edited)
+        for password in 'second', 'first':
+            self.restart(login, LOADS, file(password, 'a', 'b'))
+            self.connect('app', password).close()
+            self.assertEqual([len(self.users()[name]['rules']) for name in ('app', 'leaver')], [1, 2])
+
+    def test_a_login_that_the_definitions_name_too(self):
+        exported = export('boss', 'shop')
+        self.restart(variables(prefix='MAILROOM'), LOADS, exported)
+        self.edit('delete boss')
+        self.restart(variables(prefix='MAILROOM'), LOADS, exported)
+        self.assertEqual(list(self.users()), ['shop'])
+        self.restart(variables('second', prefix='MAILROOM'), LOADS, exported)
+        self.assertFalse(self.users()['boss']['admin'])
+        self.restart({}, LOADS, exported)
+        self.connect('boss', 'exported').close()
+
+    def test_guest_of_the_definitions_is_open_only_while_it_is_alone(self):
+        exported = export('guest')
+        for _ in range(2):
+            self.restart({}, LOADS, exported)
+            self.connect('guest', 'exported').close()
+        self.restart(variables(prefix='MAILROOM'), LOADS, exported)
+        self.expect_refused('guest', 'exported')
+        self.restart({}, LOADS + 'loopback_users.guest = false', exported)
+        self.connect('guest', 'exported').close()
+        self.edit('update guest --local')
+        for settings in 'loopback_users.guest = false', '':
+            self.restart({}, LOADS + settings, exported)
+            self.expect_refused('guest', 'exported')
+
+    def test_a_folder_of_release_0_7_revives_nobody(self):
+        old, exported = earlier.V0_7, export('app', 'guest', 'leaver')
+        old.build()
+        self.install(old.folder / 'deploy/image', old.mailroomd, old.mailroom)
+        self.restart({}, LOADS, exported)
+        self.edit('delete leaver', 'update app --password')
+        self.install(DEPLOY / 'image', harness.MAILROOMD, harness.MAILROOM)
+        for _ in range(2):
+            self.restart({}, LOADS, exported)
+            self.assertEqual(list(self.users()), ['app', 'guest'])
+            self.connect('app', 'set-by-the-operator').close()
+            self.expect_refused('guest', 'exported')
 
     def test_a_folder_of_release_0_6(self):
         old = earlier.V0_6
