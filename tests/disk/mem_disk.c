@@ -48,6 +48,7 @@ struct disk_file {
 
 struct mem_disk {
     struct disk disk; /* first */
+    bool has_reused_bad_sector;
     struct inode *inodes;
     struct names now, synced;
     struct change *changes;
@@ -394,6 +395,7 @@ static int disk_rename(struct disk *d, const char *from, const char *to) {
     size_t n = name_find(&m->now, base(from));
     if (n == m->now.count)
         return ENOENT;
+    m->has_reused_bad_sector |= has_flaw(m->now.items[n].inode, 0, SIZE_MAX, true);
     change(m, base(from), base(to), m->now.items[n].inode);
     return 0;
 }
@@ -531,6 +533,10 @@ void mem_disk_spoil_sector(struct mem_disk *m, const char *name, size_t from, si
     struct inode *i = inode_named(m, name);
     CHECK(i);
     add_flaw(i, (struct flaw){from, to, true});
+}
+
+bool mem_disk_has_reused_bad_sector(const struct mem_disk *m) {
+    return m->has_reused_bad_sector;
 }
 
 void mem_disk_mend_sectors(struct mem_disk *m) {

@@ -49,6 +49,8 @@ void mem_disk_fail_reads(struct mem_disk *m, bool on);
 /* Reads that touch these bytes fail with EIO, until a write touches them, or until mem_disk_mend_sectors. */
 void mem_disk_spoil_sector(struct mem_disk *m, const char *name, size_t from, size_t to);
 void mem_disk_mend_sectors(struct mem_disk *m);
+/* Whether a file with such a sector was ever renamed, as a segment is before it is used again. */
+bool mem_disk_has_reused_bad_sector(const struct mem_disk *m);
 /* True if the file exists, and these bytes have no flipped bit and no bad sector. */
 bool mem_disk_is_sound(const struct mem_disk *m, const char *name, size_t from, size_t to);
 

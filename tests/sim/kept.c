@@ -83,6 +83,8 @@ static bool may_be_damaged(struct process *p, uint64_t partition) {
     const struct log *l = check_log(p->sim, partition);
     if (p->had_hidden_damage || p->set_back || (p->sim->sites && p->sim->sites->generation))
         return true;
+    if (mem_disk_has_reused_bad_sector(p->disk))
+        return true; /* after the end of the newest segment, the sector may hide any record */
     return l->losses_count || l->recovered || power_may_lose(p->sim, partition);
 }
 

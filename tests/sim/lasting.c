@@ -132,6 +132,13 @@ static usec_t wait_for_redirect(const struct sim *s, const struct session *c) {
     return l->failure == CUT_OFF && s->processes[c->gateway].node == l->silent ? GATEWAY_SCAN_US : 0;
 }
 
+/* The one active consumer may be at a gateway that notices the cut only after nearly PAUSE_US, and must then
+ * attach again. */
+static usec_t wait_for_exclusive(const struct sim *s, const struct box *b) {
+    bool may_be_cut_off = s->lasting->failure == PAIR_CUT && b->settings.dispatch == DISPATCH_EXCLUSIVE;
+    return may_be_cut_off ? GATEWAY_SCAN_US : 0;
+}
+
 static void check_progress(struct sim *s) {
     const struct box *b = clients_box(s, 0);
     for (int i = 0; i < s->clients->publishers_count; i++) {
@@ -140,7 +147,7 @@ static void check_progress(struct sim *s) {
         check_advances(s, "receipt for publisher", i, last + wait_for_redirect(s, &p->session));
     }
     for (int i = 0; i < b->subscriptions_count; i++)
-        check_advances(s, "delivery to subscription", i, b->delivered_at[i]);
+        check_advances(s, "delivery to subscription", i, b->delivered_at[i] + wait_for_exclusive(s, b));
     for (int i = 0; i < NODES; i++)
         if (is_silent(s->lasting->failure) && i != s->lasting->silent)
             check_routes(s, i);
