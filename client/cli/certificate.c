@@ -23,7 +23,6 @@
 #include "base/xalloc.h"
 #include "client/cli/cli.h"
 #include "model/login.h"
-#include "wire/tls.h"
 
 enum { NODES_MAX = 128, PATH_BYTES = 1200, FILE_BYTES_MAX = 256 * 1024 };
 

@@ -12,6 +12,9 @@
 #include "base/err.h"
 #include "base/identity.h"
 
+/* GnuTLS ends such a handshake, and lets no program replace its check. */
+#define TLS_NAME_RULE "AMQP and HTTPS clients need a name without an underscore, or an address"
+
 enum {
     CERTIFICATE_NODE_DAYS = 365,
     CERTIFICATE_AUTHORITY_DAYS = 3652,

@@ -29,9 +29,6 @@ enum {
     TLS_BINDING_BYTES = 32
 };
 
-/* GnuTLS ends such a handshake, and lets no program replace its check. */
-#define TLS_NAME_RULE "AMQP and HTTPS clients need a name without an underscore, or an address"
-
 /* For GnuTLS. Version 1.2 also has only forward secrecy and authenticated ciphers. */
 #define TLS_CIPHERS    "-CIPHER-ALL:+AES-128-GCM:+AES-256-GCM:+CHACHA20-POLY1305"
 #define TLS_GROUPS     "-GROUP-ALL:+GROUP-X25519:+GROUP-SECP256R1:+GROUP-SECP384R1:+GROUP-SECP521R1:+GROUP-X448"
