@@ -34,14 +34,15 @@ class MemoryWarnings(harness.Case):
         self.cluster = self.start(1, {**SMALL, 'shards': 2}, tls=True)
         node = self.cluster['n1']
         self.do('mailbox create vh.secret.wide --durability none --partitions 4',
-                'mailbox create narrow --durability none --partitions 1')
-        self.store('narrow', 0.3)
+                'mailbox create vh.secret.narrow --durability none --partitions 1')
+        self.store('vh.secret.narrow', 0.3)
         self.store('vh.secret.wide', 0.4)
         until(lambda: self.cluster.json('cluster status')['nodes'][0]['backlog_memory_bytes'] > 0.65 * BACKLOG)
         self.assertEqual(self.texts(), [])
         self.store('vh.secret.wide', 0.15)
         self.assertRegex(self.await_warning('% full'),
-                         r'^the backlog memory of node n1 is 8\d % .*: vh.secret.wide \(1\dMiB\), narrow \(6\d+KiB\)')
+                         r'^the backlog memory of node n1 is 8\d % .*: '
+                         r'vh.secret.wide \(1\dMiB\), vh.secret.narrow \(6\d+KiB\)')
         self.assertEqual(len(self.texts()), 1)
         self.assertRegex(self.do('cluster status --wait').stdout, r'backlog memory 1[678] of 20 MiB(.|\n)*warning: the')
         until(lambda: node.metric('mailroom_memory_filling') == 1, 'the metric')
@@ -51,7 +52,7 @@ class MemoryWarnings(harness.Case):
         seen = until(lambda: self.texts(json.loads(node.http('/api/v1/cluster', login('watcher'))[1])))
         self.assertNotRegex(seen[0], 'secret|narrow')
 
-        self.fill('narrow')
+        self.fill('vh.secret.narrow')
         self.assertIn('narrow', self.await_warning('is full'))
         self.do('mailbox purge vh.secret.wide')
         until(lambda: not self.texts() and node.metric('mailroom_memory_filling') == 0, 'the warning to end')
@@ -66,7 +67,7 @@ class MemoryWarnings(harness.Case):
 
     def test_the_share_of_a_virtual_host(self):
         self.cluster = self.start(1, SMALL)
-        self.do('vhost create a --max-bytes 2GiB', 'mailbox create vh.a.q --durability none', 'mailbox create other')
+        self.do('mailbox create vh.a.q --durability none', 'mailbox create other')
         self.store('vh.a.q', 0.65)
         text = self.await_warning("virtual host 'a' in the memory of node n1 is 8")
         self.assertRegex(text, r'backlogs: vh.a.q \(\d+MiB\)\. ')
@@ -79,8 +80,8 @@ class MemoryWarnings(harness.Case):
         self.do('vhost create a --max-bytes 2GiB', 'mailbox create vh.a.q --durability written --max-bytes 1GiB',
                 'bench publish vh.a.q --size 32 --window 1 --publishers 16 --count 40000')
         for number in range(round(0.8 * BACKLOG / MIB)):  # each of these is smaller than the backlog
-            self.do(f'mailbox create ballast{number} --durability none')
-            self.store(f'ballast{number}', MIB / BACKLOG)
+            self.do(f'mailbox create vh.a.ballast{number} --durability none')
+            self.store(f'vh.a.ballast{number}', MIB / BACKLOG)
         self.await_warning('of vh.a.q could merge and take far less memory without its --max-bytes and that of its')
         self.do('mailbox update vh.a.q --max-bytes 0')
         self.await_warning('without the --max-bytes of its virtual host')
