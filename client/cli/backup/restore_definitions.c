@@ -7,6 +7,7 @@
 #include "client/cli/backup/restore.h"
 #include "client/cli/backup/scope.h"
 #include "client/cli/backup/stream.h"
+#include "client/lib/admin/admin.h"
 #include "model/aside.h"
 
 /* The failed messages of a mailbox come back with it. An aside that has outlived its mailbox has them. */
@@ -141,6 +142,27 @@ static bool is_own_cluster(const struct restore *r) {
     return saved && lineage_is_shared(backup_cluster_id(r->cli->client), saved);
 }
 
+static bool has_mailbox_of_backup(const struct restore *r) {
+    const mr_mailbox_list *live = NULL;
+    const json_t *saved = json_object_get(r->index, "mailboxes");
+    bool found = mr_mailboxes(r->cli->client, MR_TIMEOUT_DEFAULT, &live, NULL) != MR_OK;
+    for (size_t i = 0; !found && i < live->count; i++)
+        found = json_object_get(saved, live->mailboxes[i]->name) != NULL;
+    mr_info_free(live);
+    return found;
+}
+
+/* Whether a user that only the backup has may have been deleted here, also after an earlier restore. */
+static bool may_have_revoked(const struct restore *r) {
+    struct users table = {0};
+    if (is_own_cluster(r))
+        return true;
+    bool is_known = internal_users(r->cli->client, "", MR_TIMEOUT_DEFAULT, &table, NULL) == MR_OK;
+    bool had_only_creations = is_known && table.version == table.count;
+    users_free(&table);
+    return !had_only_creations && has_mailbox_of_backup(r);
+}
+
 static void name_kept_users(const struct restore *r, json_t *texts, const char *path) {
     warn_of_each(r, "left out: ", texts);
     if (json_array_size(texts))
@@ -170,7 +192,7 @@ int restore_definitions(struct restore *r, json_t *only, struct definitions_resu
                                         .arg = r,
                                         .conflicts = r->conflicts,
                                         .revived = r->revived,
-                                        .creates_users = !is_own_cluster(r),
+                                        .creates_users = code == EXIT_DONE && !may_have_revoked(r),
                                         .kept_users = json_array()};
     const struct apply_mode mode = {.dry_run = r->dry_run,
                                     .yes = true, /* `keeps` guards the messages */

@@ -112,7 +112,7 @@ class Restores(Case):
         folder = cluster.folder / 'saved'
         cluster.user('leaver', '--admin')
         cluster.user('ops', '--admin --consume *')
-        self.do('user permit ops .* .* .*', f'backup {folder}')
+        self.do('mailbox create jobs', 'user permit ops .* .* .*', f'backup {folder}')
         saved = self.users(cluster)
         self.do('user delete leaver', 'user update ops --no-admin', 'user revoke ops', 'user key remove ops first')
         revoked = self.users(cluster)
@@ -124,9 +124,13 @@ class Restores(Case):
 
         other = self.start(tls=True)
         other.user('ops')
+        other.cli('user update ops --admin')
         own = self.users(other)['ops']
         self.assertEqual([text.split(':')[0] for text in other.json('restore', folder)['left_out']], ['user ops'])
         self.assertEqual(self.users(other), saved | {'ops': own})
+        other.cli('user delete leaver')
+        self.assertIn('left out: user leaver', other.cli('restore', folder).stderr)
+        self.assertEqual(self.users(other), {'ops': own})
 
     def test_a_file_that_names_no_expiry_lifts_none(self):
         cluster = self.cluster = self.start(tls=True)
