@@ -19,6 +19,7 @@
 #include "client/cli/user.h"
 #include "model/credentials_file.h"
 #include "model/password_hash.h"
+#include "model/removal.h"
 
 enum { PATH_BYTES_MAX = 4096 };
 
@@ -50,10 +51,12 @@ struct limit_arg {
     int64_t most;
 };
 
+#define QUOTA_KEPT UINT64_MAX /* the option is not given */
+
 struct rights_args {
     struct limit_arg connections, channels;
     struct patterns patterns[RIGHTS];
-    uint64_t mailboxes_max, bytes_max; /* limits for the `manage` patterns */
+    uint64_t mailboxes_max, bytes_max; /* the quota of the `manage` patterns; 0: none; or QUOTA_KEPT */
     bool admin, observe, no_admin, no_observe;
     bool impersonate, local, no_impersonate, no_local;
     bool password; /* read one into `typed` */
@@ -125,8 +128,9 @@ static int rights_check_host(const struct cli *cli, const struct rights_args *r)
 }
 
 static int rights_check(const struct cli *cli, const char *user, struct rights_args *r) {
-    if ((r->mailboxes_max || r->bytes_max) && !r->patterns[MANAGE].count)
-        return args_wrong(cli, r->bytes_max ? "--max-bytes" : "--max-mailboxes", "expected --manage too");
+    bool names_bytes = r->bytes_max != QUOTA_KEPT;
+    if ((r->mailboxes_max != QUOTA_KEPT || names_bytes) && !r->patterns[MANAGE].count)
+        return args_wrong(cli, names_bytes ? "--max-bytes" : "--max-mailboxes", "expected --manage too");
     if (r->password && strcmp(user, USER_ANONYMOUS) == 0)
         return args_wrong(cli, "--password", "nobody logs in as '%s'", USER_ANONYMOUS);
     for (int k = 0; k < RIGHTS; k++)
@@ -159,6 +163,7 @@ static void rights_table(struct rights_args *r, struct arg *out) {
         {"--no-admin", ARG_FLAG, &r->no_admin},
         {"--no-observe", ARG_FLAG, &r->no_observe}};
     memcpy(out, rows, sizeof rows);
+    r->mailboxes_max = r->bytes_max = QUOTA_KEPT;
 }
 
 /* ---- editing a user ---- */
@@ -210,9 +215,34 @@ static int password_apply(const struct cli *cli, struct draft *d, struct passwor
     return EXIT_DONE;
 }
 
+/* Returns the rule whose quota a `manage` pattern keeps: its own, or else the tightest of all. */
+static mr_user_rule earlier_quota(const mr_user *before, const char *pattern) {
+    mr_user_rule tightest = {0};
+    for (const mr_user_rule *rule = before->rules; rule < before->rules + before->rules_count; rule++) {
+        if (!(rule->rights & MR_RIGHT_MANAGE))
+            continue;
+        if (strcmp(rule->pattern, pattern) == 0)
+            return *rule;
+        if (limit_is_lower(tightest.mailboxes_max, rule->mailboxes_max))
+            tightest.mailboxes_max = rule->mailboxes_max;
+        if (limit_is_lower(tightest.bytes_max, rule->bytes_max))
+            tightest.bytes_max = rule->bytes_max;
+    }
+    return tightest;
+}
+
+static void quota_apply(mr_user_rule *rule, const mr_user *before, const struct rights_args *r) {
+    const mr_user_rule earlier = earlier_quota(before, rule->pattern);
+    rule->mailboxes_max = r->mailboxes_max == QUOTA_KEPT ? earlier.mailboxes_max : (uint32_t)r->mailboxes_max;
+    rule->bytes_max = r->bytes_max == QUOTA_KEPT ? earlier.bytes_max : r->bytes_max;
+}
+
 /* New patterns for a right replace all earlier ones. */
 static int rights_apply(const struct cli *cli, struct draft *d, struct rights_args *r) {
+    mr_user_rule earlier[USER_RULES_MAX];
+    const mr_user before = {.rules = earlier, .rules_count = d->user.rules_count};
     size_t kept = 0;
+    memcpy(earlier, d->rules, before.rules_count * sizeof *earlier);
     for (size_t i = 0; i < d->user.rules_count; i++) {
         for (int k = 0; k < RIGHTS; k++)
             if (r->patterns[k].given)
@@ -227,10 +257,8 @@ static int rights_apply(const struct cli *cli, struct draft *d, struct rights_ar
         for (size_t i = 0; i < r->patterns[k].count; i++)
             rule_add(d, 1u << k, r->patterns[k].items[i]);
     for (size_t i = 0; i < d->user.rules_count && r->patterns[MANAGE].given; i++)
-        if (d->rules[i].rights & MR_RIGHT_MANAGE) {
-            d->rules[i].mailboxes_max = (uint32_t)r->mailboxes_max;
-            d->rules[i].bytes_max = r->bytes_max;
-        }
+        if (d->rules[i].rights & MR_RIGHT_MANAGE)
+            quota_apply(&d->rules[i], &before, r);
     d->user.admin = (d->user.admin || r->admin) && !r->no_admin;
     d->user.observe = (d->user.observe || r->observe) && !r->no_observe;
     d->access.tags |= (r->impersonate ? MR_USER_IMPERSONATE : 0) | (r->local ? MR_USER_LOCAL : 0);
@@ -617,6 +645,7 @@ const struct command command_user_update = {
     "         [--impersonate | --no-impersonate] [--local | --no-local]",
     "change the rights or the password of a user\n" RIGHTS_HELP
     "Patterns replace the old patterns of the same right; '' removes them. Other rights stay.\n"
+    "A quota of --manage stays too, unless you name another; 0 lifts it.\n"
     "The change also applies to open connections.\n",
     update};
 const struct command command_user_delete = {"user delete", "NAME", "delete a user and end its connections\n",

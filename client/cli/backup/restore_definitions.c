@@ -142,9 +142,9 @@ static bool is_own_cluster(const struct restore *r) {
     return saved && lineage_is_shared(backup_cluster_id(r->cli->client), saved);
 }
 
-static bool has_mailbox_of_backup(const struct restore *r) {
+static bool has_mailbox_of_backup(const struct restore *r, struct document *d) {
     const mr_mailbox_list *live = NULL;
-    const json_t *saved = json_object_get(r->index, "mailboxes");
+    const json_t *saved = json_object_get(d->root, "mailboxes");
     bool found = mr_mailboxes(r->cli->client, MR_TIMEOUT_DEFAULT, &live, NULL) != MR_OK;
     for (size_t i = 0; !found && i < live->count; i++)
         found = json_object_get(saved, live->mailboxes[i]->name) != NULL;
@@ -153,14 +153,14 @@ static bool has_mailbox_of_backup(const struct restore *r) {
 }
 
 /* Whether a user that only the backup has may have been deleted here, also after an earlier restore. */
-static bool may_have_revoked(const struct restore *r) {
+static bool may_have_revoked(const struct restore *r, struct document *d) {
     struct users table = {0};
     if (is_own_cluster(r))
         return true;
     bool is_known = internal_users(r->cli->client, "", MR_TIMEOUT_DEFAULT, &table, NULL) == MR_OK;
     bool had_only_creations = is_known && table.version == table.count;
     users_free(&table);
-    return !had_only_creations && has_mailbox_of_backup(r);
+    return !had_only_creations && has_mailbox_of_backup(r, d);
 }
 
 static void name_kept_users(const struct restore *r, json_t *texts, const char *path) {
@@ -192,7 +192,7 @@ int restore_definitions(struct restore *r, json_t *only, struct definitions_resu
                                         .arg = r,
                                         .conflicts = r->conflicts,
                                         .revived = r->revived,
-                                        .creates_users = code == EXIT_DONE && !may_have_revoked(r),
+                                        .creates_users = code == EXIT_DONE && !may_have_revoked(r, &d),
                                         .kept_users = json_array()};
     const struct apply_mode mode = {.dry_run = r->dry_run,
                                     .yes = true, /* `keeps` guards the messages */

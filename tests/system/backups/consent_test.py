@@ -132,6 +132,20 @@ class Restores(Case):
         self.assertIn('left out: user leaver', other.cli('restore', folder).stderr)
         self.assertEqual(self.users(other), {'ops': own})
 
+    def test_new_patterns_lift_no_quota(self):
+        cluster = self.cluster = self.start(tls=True)
+        cluster.user('team', '--manage a.* --max-mailboxes 2 --max-bytes 1MiB')
+
+        def quotas():
+            return [(rule.get('max-mailboxes'), rule.get('max-bytes')) for rule in self.users(cluster)['team']['rules']]
+        before, = quotas()
+        self.do('user update team --manage a.* --manage b.*')
+        self.assertEqual(quotas(), [before, before])
+        self.do('user update team --manage b.* --max-mailboxes 0')
+        self.assertEqual(quotas(), [(None, before[1])])
+        self.do('user update team --manage b.* --max-bytes 0')
+        self.assertEqual(quotas(), [(None, None)])
+
     def test_a_file_that_names_no_expiry_lifts_none(self):
         cluster = self.cluster = self.start(tls=True)
         cluster.user('ops')
