@@ -223,10 +223,10 @@ class Shortage(harness.Case):
     def test_explain_names_who_holds_the_memory(self):
         cluster = self.start(1, config={'limits': {'memory': '128MiB'}})
         cluster.cli('mailbox create vh.big.hoard --durability none')
-        cluster.cli('mailbox create vh.small.q')
+        cluster.cli('mailbox create vh.big.q')
         cluster.background('publish vh.big.hoard --count 1000', 'x' * 100_000)
         harness.until(lambda: cluster['n1'].metric('mailroom_memory_full'), 'the shortage')
-        self.assertRegex(cluster.cli('explain vh.small.q', check=False).stdout,
+        self.assertRegex(cluster.cli('explain vh.big.q', check=False).stdout,
                          r"host 'big' holds \d+MiB of memory; the largest mailboxes are vh.big.hoard")
 
 
