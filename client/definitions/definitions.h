@@ -10,6 +10,7 @@
 #include "client/definitions/price.h"
 #include "client/include/mailroom.h"
 #include "model/exchanges.h"
+#include "model/users.h"
 
 /* For a restore, which goes on beside mailboxes and exchanges that were made anew. */
 struct restoring {
@@ -73,15 +74,18 @@ void definitions_result_free(struct definitions_result *result);
 
 /* ---- in RabbitMQ's terms ---- */
 
-/* A RabbitMQ file with this key comes from the management API. It leaves alone what that API does not show:
- * passwords, and the settings of users, policies and queues that RabbitMQ lacks. */
+/* A RabbitMQ file with this key comes from the management API. It leaves alone the passwords of existing
+ * users, and the settings of existing users, policies and queues that RabbitMQ lacks. */
 #define DEFINITIONS_OF_API "mailroom_version"
 /* In such a file, this key marks a queue whose arguments only stand for the settings of an operator. */
 #define DEFINITIONS_UNDECLARED "mailroom_undeclared"
+/* In such a file, this key has a user's public keys, rules and flags. They count only for a new user. */
+#define DEFINITIONS_LOGIN "mailroom_login"
 
 extern const char *const user_limit_keys[]; /* by enum user_limit_kind */
 /* The tags for these rights, as a list. names: as mr_user_tag_names. */
 json_t *rabbitmq_tags(bool admin, bool observe, uint64_t flags, const char *names);
+json_t *rabbitmq_user_export(const struct user *u);
 json_t *rabbitmq_policy_export(const struct policy *p);
 /* Returns a queue's "mailroom_settings": those that its exported arguments do not give. NULL: none. */
 json_t *rabbitmq_queue_settings(const char *mailbox, const mr_declared *declared, json_t *arguments);

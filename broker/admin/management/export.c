@@ -32,6 +32,17 @@ static const char *text_at(const json_t *item, const char *key) {
 
 /* ---- lists that need no statistics ---- */
 
+/* The only reply of the management API that has public keys. */
+static bool list_users(struct inquiry *q) {
+    struct users table = {0};
+    if (q->all->logins)
+        internal_users(q->by.client, "", list_budget_ms(), &table, &q->by.error);
+    for (size_t i = 0; i < table.count; i++)
+        listing_add(q, rabbitmq_user_export(&table.items[i]));
+    users_free(&table);
+    return !q->by.error.code;
+}
+
 static json_t *metadata_of(const mr_vhost *v) {
     return json_pack("{s:o, s:o, s:s*}", "description", json_name(v->description), "tags",
                      json_vhost_tags(v->tags), "default_queue_type",
@@ -165,7 +176,7 @@ static bool is_lasting_binding(struct export *e, json_t *binding) {
 }
 
 static const struct section sections[] = {
-    {"users", users_list, {"name", "tags", "limits"}, .of_cluster = true},
+    {"users", list_users, {"name", "tags", "limits", DEFINITIONS_LOGIN}, .of_cluster = true},
     {"vhosts", list_vhosts, {"name", "description", "tags", "metadata"}, .of_cluster = true},
     {"permissions", permissions_list, {"user", "configure", "write", "read"}, .of_cluster = true},
     {"topic_permissions", .of_cluster = true},

@@ -22,7 +22,8 @@ class Requests(harness.Case):
         data = None if body is None else json.dumps(body).replace('@', self.name).encode()
         status, text = self.cluster.nodes[node].http('/api/' + path.replace('@', self.name), user,
                                                      {'Content-Type': 'application/json'}, method=method, data=data)
-        self.assertNotRegex(text, r'mr[ps]1_|password\.[0-9a-f]|c2Fsd')
+        has_keys = (method, path, status) == ('GET', 'definitions', 200)
+        self.assertNotRegex(text, r'mrs1_|c2Fsd' if has_keys else r'mr[ps]1_|password\.[0-9a-f]|c2Fsd')
         return status, text and json.loads(text)
 
     def expect(self, status, *request, **options):
