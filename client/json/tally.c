@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/codec.h"
+#include "base/expression.h"
 #include "base/xalloc.h"
 #include "client/json/declared.h"
 #include "client/json/json.h"
@@ -217,8 +218,8 @@ static bool contains(const struct mailbox_status *m, const char *text) {
     char vhost[ROUTE_NAME_BYTES] = "";
     if (route_prefix_size(m->name))
         route_vhost(m->name, vhost);
-    return strcasestr(m->name, text) || strcasestr(route_queue_declared(m->name, m->declared_name), text) ||
-           strcasestr(vhost, text);
+    return strcasestr(m->name, text) || contains_in_any_case(vhost, text) ||
+           contains_in_any_case(route_queue_declared(m->name, m->declared_name), text);
 }
 
 json_t *tally_text(struct tally *t, const struct tally_query *query) {

@@ -2,6 +2,7 @@
 #include "base/expression.h"
 
 #define PCRE2_CODE_UNIT_WIDTH 8
+#include <ctype.h>
 #include <pcre2.h>
 #include <pthread.h>
 #include <stdio.h>
@@ -138,4 +139,20 @@ enum expression_result expression_try(const char *text, const char *subject, use
     if (strstr(text, "(*"))
         return EXPRESSION_PENDING;
     return run(text, subject, &(struct allowance){.half = allowed / 2});
+}
+
+bool contains_in_any_case(const char *text, const char *wanted) {
+    static const char options[] = "(*UTF)(?i)";
+    if (strcasestr(text, wanted)) /* also finds bytes that are not UTF-8 */
+        return true;
+    char *pattern = xcalloc(1, sizeof options + 2 * strlen(wanted)), *end = stpcpy(pattern, options);
+    bool is_ascii = true;
+    for (const char *at = wanted; *at; *end++ = *at++) {
+        is_ascii &= isascii(*at);
+        if (isascii(*at) && !isalnum(*at))
+            *end++ = '\\';
+    }
+    bool found = !is_ascii && expression_match(pattern, text) == EXPRESSION_YES;
+    free(pattern);
+    return found;
 }

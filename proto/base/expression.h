@@ -27,4 +27,8 @@ enum expression_result expression_match(const char *text, const char *subject);
 /* The result of expression_match, or EXPRESSION_PENDING if finding it takes more than about `allowed`. */
 enum expression_result expression_try(const char *text, const char *subject, usec_t allowed);
 
+/* True if `text` contains `wanted`, which is no expression, in any case. PCRE2 knows the cases of all scripts
+ * without the files of a locale. */
+bool contains_in_any_case(const char *text, const char *wanted);
+
 #endif

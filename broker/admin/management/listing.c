@@ -87,7 +87,7 @@ static enum expression_result match(struct inquiry *q, const char *name, bool qu
     if (!*filter || !name)
         return EXPRESSION_YES;
     if (!inquiry_flag(q, "use_regex"))
-        return strcasestr(name, filter) ? EXPRESSION_YES : EXPRESSION_NO;
+        return contains_in_any_case(name, filter) ? EXPRESSION_YES : EXPRESSION_NO;
     struct text caseless = {0};
     text_add(&caseless, "(?i)%s", filter);
     enum expression_result result =

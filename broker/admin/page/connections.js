@@ -67,7 +67,7 @@ const close = ['Action', c => !c.internal && html`<${Action} danger label="Close
     run=${() => post('api/v1/connections/close', { id: c.id })} />`];
 
 const isShown = ({ own, vhost, search = '' }) => c => (own || !c.internal) && (!vhost || (c.vhost || '/') === vhost) &&
-    [c.name, c.user, c.address, c.protocol, c.node, c.vhost, c.blocked, c.id, c.target].join(' ').toLowerCase().includes(search.toLowerCase());
+    [c.name, c.user, c.address, c.protocol, c.node, c.vhost, c.blocked, c.id, c.target].join(' ').toUpperCase().includes(search.toUpperCase());
 
 const Choices = ({ place }) => html`
     <label class="quiet"><input type="checkbox" checked=${Boolean(place.own)}

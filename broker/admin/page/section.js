@@ -16,9 +16,12 @@ export const Section = ({ title, feed, aside, body }) => html`
         ${feed.value && html`<div class="values">${body()}</div>`}
     </section>`;
 
-export const Search = ({ place, what }) => html`
-    <input type="search" id="search" placeholder="Search" aria-label=${`Search ${what}`} aria-keyshortcuts="/"
-        value=${place.search ?? ''} onInput=${e => go({ ...place, search: e.target.value || undefined, limit: undefined })} />`;
+// The address has the text without surrounding spaces. The field keeps them, because another word may follow.
+export function Search({ place, what }) {
+    const typed = document.getElementById('search')?.value ?? '', search = place.search ?? '';
+    return html`<input type="search" id="search" placeholder="Search" aria-label=${`Search ${what}`} aria-keyshortcuts="/"
+        value=${typed.trim() === search ? typed : search} onInput=${e => go({ ...place, search: e.target.value.trim() || undefined, limit: undefined })} />`;
+}
 
 // The heading of the page of one object, and the page if the object is there.
 export function Subject({ kind, name, vhost, remark, feed, missing, aside, children }) {
