@@ -39,6 +39,7 @@ async function aHostIsCreatedByKeyboard(page) {
     await enter(page, page.getByText('New virtual host'));
     await enter(page, page.getByLabel('Name', { exact: true }), HOST);
     await page.getByText('Created.').waitFor();
+    await page.getByRole('button', { name: 'Create', disabled: false }).waitFor();
     await page.keyboard.press('Enter');
     await page.getByText('This name is taken.').waitFor();
     await page.getByRole('link', { name: HOST }).waitFor();
@@ -89,8 +90,11 @@ async function onlyWhatIsAllowedIsOffered(page) {
     await inHost('exchange', 'bind', 'amq.topic', 'foreign', '--key', 'k');
     for (const [queue, expected] of [['foreign', []], [QUEUE, ['Pause', 'Change settings', 'New binding', 'Purge', 'Delete']]]) {
         await follow(page, 'Overview');
+        const rights = page.waitForResponse(/rights\?mailbox/).then(reply => reply.finished());
         await follow(page, queue);
-        await page.locator('.finding').waitFor(); // is asked for last
+        await section(page, 'Bindings').locator('.values').waitFor();
+        await rights;
+        await page.getByText(expected.length ? 'Danger zone' : 'No consumer is connected.').first().waitFor();
         assert.doesNotMatch(await section(page, 'Settings').innerText(), /object Object/);
         assert.deepEqual(await offered(page), expected);
     }

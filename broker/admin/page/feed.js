@@ -38,7 +38,7 @@ export class Feed {
     }
 
     // False: the node gave no reply.
-    async fetch(abort) {
+    async fetch(abort = new AbortController().signal) {
         this.asked = Date.now();
         try {
             const { value, error, date } = await request(this.path, { signal: AbortSignal.any([abort, AbortSignal.timeout(REPLY_MS_MAX)]) });

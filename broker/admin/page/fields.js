@@ -7,10 +7,14 @@ export const Field = ({ label, value, ...input }) => html`<label>${label}<input 
 
 export const Check = ({ label, name, value }) => html`<label class="check"><input type="checkbox" name=${name} defaultChecked=${value} />${label}</label>`;
 
-// options: values, or pairs of value and text
-export const Choice = ({ label, name, options, value }) => html`<label>${label}<select name=${name}>${
-    options.map(option => (Array.isArray(option) ? option : [option, option])).map(([choice, text]) => html`
+// options: values, or pairs of value and text. A value that they lack is added, or the first option would replace it.
+export function Choice({ label, options, value, ...select }) {
+    const texts = new Map(options.map(option => (Array.isArray(option) ? option : [option, option])));
+    if (value && !texts.has(value))
+        texts.set(value, value);
+    return html`<label>${label}<select ...${select}>${[...texts].map(([choice, text]) => html`
         <option key=${choice} value=${choice} defaultSelected=${choice === value}>${printable(text)}</option>`)}</select></label>`;
+}
 
 export const HostChoice = ({ hosts, place }) => html`<${Choice} label="In virtual host" name="vhost" options=${hosts} value=${place.vhost} />`;
 

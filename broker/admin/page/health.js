@@ -23,8 +23,8 @@ function nodes(cluster) {
         return ['warn', `The cluster is forming and waits for ${list(cluster.waiting_for.map(w => w.name))}.`];
     if (cluster.cut_off && standsBy(cluster))
         return ['bad', `Node ${cluster.node} has no contact with the active site.`];
-    if (cluster.cut_off)
-        return ['bad', `Node ${cluster.node} is cut off from the majority: ask another node.`];
+    if (cluster.cut_off) // its warning has the rest of the advice
+        return ['bad', `Node ${cluster.node} reaches no majority${down.length ? `: start ${list(down)}` : ''}.`];
     if (down.length) {
         const who = `${down.length > 1 ? 'Nodes' : 'Node'} ${list(down)} ${down.length > 1 ? 'are' : 'is'} down`;
         const serving = members.some(n => down.includes(n.name) && !n.stands_by);

@@ -9,12 +9,11 @@ import { send } from './request.js';
 export function Limits({ feed, labels }) {
     const limits = feed.value?.[0]?.value ?? {};
     async function save(fields) {
-        const current = (await send('GET', feed.path))[0]?.value ?? {};
         for (const [name, text] of Object.entries(fields))
-            if (text !== String(current[name] ?? ''))
+            if (text !== String(limits[name] ?? ''))
                 await (text ? send('PUT', `${feed.path}/${name}`, { value: Number(text) }) : send('DELETE', `${feed.path}/${name}`));
         return 'Saved.';
     }
-    return feed.value && html`<${Action} title="Limits" label="Save limits" run=${save}>${Object.entries(labels).map(([name, label]) => html`
+    return feed.value && html`<${Action} title="Limits" label="Save limits" replaces=${feed} run=${save}>${Object.entries(labels).map(([name, label]) => html`
         <${Field} key=${name} label=${label} name=${name} type="number" min="0" placeholder="no limit" value=${limits[name]} />`)}<//>`;
 }

@@ -86,6 +86,8 @@ function Mailbox({ feeds, place }) {
         ${acts && html`<${Section} title="Actions" feed=${feed} body=${() => html`<${Actions} path=${feed.path} mailbox=${feed.value} may=${may} />`} />`}
         ${destroys && html`<${Section} title="Danger zone" feed=${feed}
             body=${() => html`<${DestructiveActions} path=${feed.path} mailbox=${feed.value} may=${may} purgeable=${purgeable} deletable=${deletable} />`} />`}
+        ${feeds.user.value?.admin && feeds.rights?.value && !acts && !destroys && html`<p class="empty">Actions need a permission on this mailbox,
+            also for an administrator: <a href=${link({ user: feeds.user.value.name })}>set yours</a>.</p>`}
         ${feeds.user.value?.name === null && html`<p class="empty">Changes on this page need a login, and so a cluster with TLS.</p>`}
     <//>`;
 }

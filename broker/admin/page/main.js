@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Asks the node in rounds, one request after the other, and draws the page after each reply and once a second.
+// Asks the node in rounds, and draws the page after each reply and once a second.
 import { Action } from './action.js';
 import { connected, Feed, repliedAt } from './feed.js';
 import { clock, duration, Name, printable, Text } from './format.js';
@@ -54,6 +54,21 @@ function follow() {
     return own.map(([name]) => name);
 }
 
+async function ask(names, signal) {
+    for (const name of names) {
+        if (signal.aborted)
+            return;
+        if (!permitted(name) || !feeds[name]?.due)
+            continue;
+        await feeds[name].fetch(signal);
+        follow();
+        draw();
+    }
+}
+
+// These feeds say what is wrong, so they do not wait for the others, which then run into their deadlines.
+const VERDICTS = ['cluster', 'node', 'explain'];
+
 async function round() {
     const { signal } = abort, { user } = feeds;
     const release = user.value?.version;
@@ -69,16 +84,13 @@ async function round() {
     if (release && user.value.version !== release)
         location.reload(); // the node was upgraded, and this page with it
     const own = follow();
-    const fresh = own.filter(name => pageAt(at) !== lists[0] && name !== 'explain' && !feeds[name]?.asked);
-    for (const name of new Set([...fresh, ...frame, ...own])) {
-        if (signal.aborted)
-            return;
-        if (!permitted(name) || !feeds[name]?.due)
-            continue;
-        await feeds[name].fetch(signal);
-        follow();
-        draw();
-    }
+    const fresh = own.filter(name => pageAt(at) !== lists[0] && !feeds[name]?.asked);
+    const wanted = new Set([...fresh, ...frame, ...own]);
+    const verdicts = VERDICTS.filter(name => wanted.delete(name)), first = ask(verdicts, signal);
+    const others = ask(wanted, signal).then(() => 'done');
+    await first;
+    while (!await Promise.race([others, new Promise(resolve => setTimeout(resolve, ROUND_MS))]))
+        await ask(verdicts, signal);
 }
 
 async function run() {

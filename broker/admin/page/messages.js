@@ -106,11 +106,12 @@ class Whole extends Component {
 
     componentDidMount() {
         this.card.scrollIntoView({ block: 'nearest' }); // the link may be a screen away
+        this.card.focus({ preventScroll: true });
         this.show(1);
     }
 
     render({ back, children }, { message: m, at, body, binary, shown, factor, busy, error }) {
-        return html`<article class="card message" ref=${element => { this.card = element; }}>
+        return html`<article class="card message" tabindex="-1" ref=${element => { this.card = element; }}>
             <header><h3>Message ${m && html`${number(m)} <span class="quiet">as it was at ${clock(at)}</span>`}</h3>
                 <a href=${back}>Back to the list</a></header>
             ${error && html`<p class="failed" role="alert"><${Text} text=${error} /></p>`}

@@ -74,7 +74,8 @@ function Policy({ feeds: { policy: feed, settingsTable }, place }) {
     const table = settingsTable.value?.settings;
     return html`<${Subject} kind="policy" name=${place.policy} vhost=${place.in} feed=${feed}>
         <${Section} title=${place.operator ? 'Operator policy' : 'Policy'} feed=${feed} body=${() => table && html`<div class="actions">
-            <${Priced} title="Change the policy" label="Save" change=${fields => ['PUT', feed.path, bodyOf(table, feed.value, fields)]} done=${() => 'Saved.'}>
+            <${Priced} title="Change the policy" label="Save" replaces=${feed}
+                change=${fields => ['PUT', feed.path, bodyOf(table, feed.value, fields)]} done=${() => 'Saved.'}>
                 <${PolicyFields} policy=${feed.value} table=${table} /><//>
         </div>`} />
         <${Section} title="Danger zone" feed=${feed} body=${() => html`<div class="actions">

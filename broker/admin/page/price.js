@@ -34,7 +34,7 @@ const Price = ({ price }) => html`<div class=${`finding card ${endangered(price)
 </div>`;
 
 // props: title, label, change(fields of the form) -> [method, path, input], done(fields) -> what to show;
-// destroys: more than messages is lost; direct: a change without a loss or a warning is made at the first press; danger: see Action
+// destroys: more than messages is lost; direct: a change without a loss or a warning is made at the first press; danger, replaces: see Action
 export class Priced extends Component {
     run = async fields => {
         const change = await this.props.change(fields), [method, path, input] = change;
@@ -53,8 +53,8 @@ export class Priced extends Component {
     };
 
     // The check box keeps a double click, or a key that is held, from skipping the price.
-    render({ title, label, destroys, direct, danger, children }, { price }) {
-        return html`<${Action} title=${title} danger=${danger} label=${price || direct ? label : 'Show the impact'} run=${this.run}
+    render({ title, label, destroys, direct, danger, replaces, children }, { price }) {
+        return html`<${Action} title=${title} danger=${danger} replaces=${replaces} label=${price || direct ? label : 'Show the impact'} run=${this.run}
             onInput=${e => e.target.name && this.setState({ price: null })}>
             ${children}${price && html`<${Price} price=${price} />`}
             ${price && (destroys || losing(price).length > 0) && html`<label class="check" key=${affected(price)}><input type="checkbox" required />I accept this loss</label>`}

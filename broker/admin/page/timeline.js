@@ -39,4 +39,5 @@ const eventsIn = (vhost, events) => events.filter(e => !vhost || !e.vhost || e.v
 export const eventsFeed = ['api/v1/events?limit=100', 5000];
 
 export const Events = ({ feed, vhost }) => html`<${Section} title="Events" feed=${feed}
-    body=${() => html`<${Timeline} events=${eventsIn(vhost, feed.value.events)} />`} />`;
+    body=${() => html`${feed.value.missing && html`<p class="empty failed">The events of ${feed.value.missing} are missing: no reply.</p>`}
+        <${Timeline} events=${eventsIn(vhost, feed.value.events)} />`} />`;

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // For administrators: the list of users, and the page of one with its permissions and limits.
 import { Action, Folded } from './action.js';
-import { Check, Field, HostChoice } from './fields.js';
+import { Check, Choice, Field } from './fields.js';
 import { Name, printable } from './format.js';
-import { html } from './html.js';
+import { Component, html } from './html.js';
 import { Limits } from './limits.js';
 import { leave, link } from './place.js';
 import { api, expectMissing, send } from './request.js';
@@ -15,11 +15,11 @@ const tagLabels = { management: 'management: may use this dashboard', monitoring
 
 const UserFields = ({ user }) => html`
     <${Field} label="Password" name="password" type="password" autocomplete="new-password" required=${!user} placeholder=${user && 'unchanged'} />
-    ${Object.entries(tagLabels).map(([tag, label]) => html`<${Check} key=${tag} label=${label} name=${tag} value=${user?.tags.includes(tag)} />`)}`;
+    ${Object.entries(tagLabels).map(([tag, label]) => html`<${Check} key=${tag} label=${label} name=${tag} value=${user?.tags.includes(tag)} />`)}
+    ${user?.tags.filter(tag => !Object.hasOwn(tagLabels, tag)).map(tag => html`<${Check} key=${tag} label=${printable(tag)} name=${`tag,${tag}`} value />`)}`;
 
-// Tags without a check box stay.
-const bodyOf = (fields, tags = []) => ({ password: fields.password || undefined,
-    tags: [...Object.keys(tagLabels).filter(tag => fields[tag]), ...tags.filter(tag => !Object.hasOwn(tagLabels, tag))] });
+// No tag has a comma, so the prefix keeps the check boxes of other tags apart from the fields of these names.
+const bodyOf = ({ name, password, ...checked }) => ({ password: password || undefined, tags: Object.keys(checked).map(key => key.split(',').at(-1)) });
 
 async function create(fields) {
     await expectMissing(api`users/${fields.name}`);
@@ -44,9 +44,10 @@ export const usersPage = {
 
 const permits = ['Configure', 'Write', 'Read'];
 
-const permissionColumns = [
+const permissionColumns = edit => [
     ['Virtual host', p => p.vhost, 'name'],
     ...permits.map(label => [label, p => html`<code><${Name} text=${p[label.toLowerCase()] || '(nothing)'} /></code>`, 'name']),
+    ['Change', p => html`<button onClick=${() => edit(p.vhost)}>Edit</button>`],
     ['Action', p => html`<${Action} label="Remove" question=${`Remove the permissions of ${printable(p.user)} in ${printable(p.vhost)}?`}
         run=${() => send('DELETE', api`permissions/${p.vhost}/${p.user}`)} />`],
 ];
@@ -58,14 +59,29 @@ const Rules = ({ feed }) => feed.value && (!feed.value.imported || feed.value.ru
     <p class="empty">Change them with <code>mailroom user update</code>.${
         !feed.value.imported && ' This user needs no tag for the dashboard, and as an administrator no permission.'}</p>`} />`;
 
-const Permissions = ({ feeds: { permissions: feed, vhosts }, place }) => html`<${Section} title="Permissions" feed=${feed} body=${() => html`
-    ${vhosts.value && html`<${Folded} label="Set permissions"><${Action} label="Set"
-        run=${({ vhost, ...given }) => send('PUT', api`permissions/${vhost}/${place.user}`, given).then(() => 'Set.')}>
-        <${HostChoice} hosts=${vhosts.value.vhosts} place=${place} />
-        ${permits.map(label => html`<${Field} key=${label} label=${label} name=${label.toLowerCase()} value=".*" placeholder="nothing" />`)}
-        <p class="quiet">Regular expressions on the names of queues and exchanges. They replace the user's in that vhost.</p>
-    <//><//>`}
-    <${Table} caption="Permissions" columns=${permissionColumns} rows=${feed.value} id=${p => p.vhost} empty="The user has no permission." />`} />`;
+// The form starts with a host in which the user has permissions, and with those. In another host, it starts with none.
+class Permissions extends Component {
+    state = { edits: 0 };
+
+    edit = vhost => this.setState({ vhost, edits: this.state.edits + 1 });
+
+    render({ feeds: { permissions: feed, vhosts }, place }, { edits }) {
+        const of = vhost => feed.value?.find(p => p.vhost === vhost);
+        const vhost = this.state.vhost ?? (of(place.vhost) ?? feed.value?.[0])?.vhost ?? '', present = of(vhost);
+        return html`<${Section} title="Permissions" feed=${feed} body=${() => html`
+            ${vhosts.value && html`<${Folded} key=${edits} opened=${edits > 0} label="Set permissions">
+                <${Action} label="Set" replaces=${feed} onInput=${e => this.setState({ vhost: e.target.form.elements.vhost.value })}
+                    run=${({ vhost: chosen, ...given }) => send('PUT', api`permissions/${chosen}/${place.user}`, given).then(() => 'Set.')}>
+                <${Choice} label="In virtual host" name="vhost" required options=${['', ...vhosts.value.vhosts]} value=${vhost} />
+                ${permits.map(label => html`<${Field} key=${`${label} ${vhost}`} label=${label} name=${label.toLowerCase()}
+                    value=${present?.[label.toLowerCase()]} placeholder="nothing" />`)}
+                <p class="quiet">Regular expressions on the names of queues and exchanges: <code>.*</code> allows all.
+                    ${vhost && !present && ' The user has no permission in this vhost now.'}</p>
+            <//><//>`}
+            <${Table} caption="Permissions" columns=${permissionColumns(this.edit)} rows=${feed.value} id=${p => p.vhost}
+                empty="The user has no permission." />`} />`;
+    }
+}
 
 export const userPage = {
     feeds: ({ user }) => ({ account: [api`users/${user}`, 4000], permissions: [api`users/${user}/permissions`, 4000],
@@ -76,8 +92,8 @@ export const userPage = {
             <${Permissions} feeds=${feeds} place=${place} />
             <${Rules} feed=${feed} />
             <${Section} title="User" feed=${feed} body=${() => html`<div class="actions">
-                <${Action} title="Password and tags" label="Save" question=${own && 'Change your own login? You may lose access.'}
-                    run=${fields => send('PUT', feed.path, bodyOf(fields, feed.value.tags)).then(() => 'Saved.')}>
+                <${Action} title="Password and tags" label="Save" replaces=${feed} question=${own && 'Change your own login? You may lose access.'}
+                    run=${fields => send('PUT', feed.path, bodyOf(fields)).then(() => 'Saved.')}>
                     <${UserFields} user=${feed.value} /><//>
                 <${Limits} feed=${userLimits} labels=${{ 'max-connections': 'Connections', 'max-channels': 'Channels' }} />
                 <${Action} danger title="Delete the user" label="Delete" question=${`Delete ${own ? 'your own' : 'the'} user ${printable(place.user)}?`}

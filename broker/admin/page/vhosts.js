@@ -25,9 +25,15 @@ async function create({ name, ...host }) {
     return 'Created.';
 }
 
-const Download = ({ path }) => html`<${Action} title="Definitions" label="Download definitions"
+// Only what was edited is sent, because a host without a default queue type shows "classic".
+async function save(name, host, fields) {
+    await send('PUT', api`vhosts/${name}`, Object.fromEntries(Object.entries(fields).filter(([key, text]) => text !== String(host[key]))));
+    return 'Saved.';
+}
+
+const Download = ({ path, children }) => html`<${Action} title="Definitions" label="Download definitions"
     run=${async () => saveFile('definitions.json', [await textAt(path)])}>
-    <p>A file in RabbitMQ's format, without passwords and messages. It is no backup: use <code>mailroom backup</code> for that.</p><//>`;
+    <p>A file in RabbitMQ's format, without messages: use <code>mailroom backup</code> for those. ${children}</p><//>`;
 
 const columns = [
     ['Virtual host', v => html`<a href=${link({ host: v.name })}><${Name} text=${v.name} /></a>`, 'name'],
@@ -44,18 +50,19 @@ export const hostsPage = {
             <${Folded} label="New virtual host"><${Action} label="Create" run=${create}>
                 <${Field} label="Name" name="name" required /><${HostFields} /><//><//>
             <${Listed} caption="Virtual hosts" feed=${feed} place=${place} columns=${columns} />`} />
-        <div class="actions"><${Download} path="api/definitions" /></div>`,
+        <div class="actions"><${Download} path="api/definitions">It has the users' logins, so keep it private.<//></div>`,
 };
 
 export const hostPage = {
-    feeds: ({ host }) => ({ host: [api`vhosts/${host}`, 4000], hostLimits: [api`vhost-limits/${host}`, 4000] }),
+    feeds: ({ host }) => ({ host: [api`vhosts/${host}?columns=description,tags,default_queue_type`, 4000],
+        hostLimits: [api`vhost-limits/${host}`, 4000] }),
     Shown: ({ feeds: { host: feed, hostLimits }, place }) => html`<${Subject} kind="virtual host" name=${place.host} feed=${feed}>
         <${Section} title="Virtual host" feed=${feed} body=${() => html`<div class="actions">
-            <${Action} title="Settings" label="Save" run=${fields => send('PUT', feed.path, fields).then(() => 'Saved.')}>
+            <${Action} title="Settings" label="Save" replaces=${feed} run=${fields => save(place.host, feed.value, fields)}>
                 <${HostFields} host=${feed.value} /><//>
             <${Limits} feed=${hostLimits} labels=${limitLabels} />
             <${Download} path=${api`definitions/${place.host}`} />
-            ${place.host !== '/' && html`<${Priced} danger title="Delete the virtual host" label="Delete" destroys change=${() => ['DELETE', feed.path]}
+            ${place.host !== '/' && html`<${Priced} danger title="Delete the virtual host" label="Delete" destroys change=${() => ['DELETE', api`vhosts/${place.host}`]}
                 done=${() => leave({ page: 'hosts', vhost: undefined })}>
                 <p>Its queues, messages, exchanges, policies and permissions go with it.</p><//>`}
         </div>`} />

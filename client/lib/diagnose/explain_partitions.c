@@ -94,9 +94,7 @@ static const char *recover(struct explain *x, const struct partition_status *p, 
     size_t nodes = 0;
     /* The others may be serving the mailbox: only a node in the majority can tell that data is lost. */
     if (!x->cluster || x->cluster->cut_off)
-        return fmt(x,
-                   "Ask another node with --server, because this one may be cut off: see 'mailroom cluster "
-                   "status'. %s",
+        return fmt(x, "This node may be cut off: start the nodes that are down, or ask another node. %s",
                    first);
     for (size_t i = 0; i < p->copies_count; i++)
         nodes += p->copies[i]->node[0] != 0;
