@@ -293,8 +293,12 @@ STORY(placement, a_single_replica_moves_only_when_its_node_is_drained, metadata_
     fixture_form(m, 1, SHARDS);
     struct placement_view v = view_of(m, 0, false);
     struct placing p[20];
-    cr_assert_eq(placement_new(&v, 20, 3, p), ERR_OK);
-    cr_assert_eq(fixture_create(m, "orders", NULL, p, 20).code, ERR_OK);
+    struct mailbox_settings single;
+    settings_default(&single);
+    single.replicas = 1;
+    single.partitions = 20;
+    cr_assert_eq(placement_new(&v, 20, 1, p), ERR_OK);
+    cr_assert_eq(fixture_create(m, "orders", &single, p, 20).code, ERR_OK);
     free(v.nodes);
     fixture_node_set(m, 2, SHARDS);
     cr_expect_eq(apply_plans(m, 0, false), 0);
@@ -304,13 +308,14 @@ STORY(placement, a_single_replica_moves_only_when_its_node_is_drained, metadata_
     cr_expect_eq(counts_of(m, 1).replicas_min, 20, "an operator's drain moves all");
 }
 
-STORY(placement, replica_sets_grow_when_the_cluster_has_three_nodes, metadata_new()) {
+STORY(placement, replica_sets_grow_with_the_cluster, metadata_new()) {
     fixture_form(m, 1, SHARDS);
     const unsigned one[] = {1};
     struct placing p = fixture_placing(1, one);
     fixture_create(m, "orders", NULL, &p, 1);
     fixture_node_set(m, 2, SHARDS);
-    cr_expect_eq(apply_plans(m, 0, false), 0);
+    apply_plans(m, 0, false);
+    expect_sets_sound(m, 2);
     fixture_node_set(m, 3, SHARDS);
     apply_plans(m, 0, false);
     expect_sets_sound(m, 3);

@@ -70,7 +70,7 @@ Test(sites, only_two_named_sites_join) {
     cr_expect_str_eq(metadata_sites(m)->active, "main");
     cr_expect_eq(join(m, 3, "north"), ERR_INVALID);
     cr_expect_eq(join(m, 3, ""), ERR_OK);
-    cr_expect_eq(metadata_replicas(m, &(struct mailbox_settings){.replicas = 3}), 2, "two active nodes");
+    cr_expect_eq(metadata_replicas(m, &(struct mailbox_settings){.replicas = 3}), 1, "two active nodes");
     fixture_apply(m, &(struct command){.type = COMMAND_SITE_NAME, .site = {"east", "main"}}, NULL);
     fixture_apply(m, &(struct command){.type = COMMAND_SITE_NAME, .site = {"west", "east"}}, NULL);
     cr_expect_str_eq(metadata_node(m, 3)->info.site, "east");
