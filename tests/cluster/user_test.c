@@ -95,7 +95,7 @@ STORY(user, keys_can_be_added_and_removed, .nodes = 1, .tls = "require") {
           "mailroom user key add web --label short --expires 2030-01-31T00:00Z && mailroom user show web");
     EXPECT_WORDS(", until 2030-01-31 00:00 UTC\n");
     SHELL(c, 2, "mailroom user key add web --label old --expires 2020-01-31");
-    EXPECT_ERROR("expected a duration, like 90d, or a date in the future");
+    EXPECT_ERROR("expected a duration, like 90d, or a future time with Z or an offset");
     SHELL(c, 2, "mailroom user key add web");
     EXPECT_ERROR("--label: required");
     SHELL(c, 0, "mailroom --credentials web-k2.credentials user list");

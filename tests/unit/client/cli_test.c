@@ -133,7 +133,7 @@ Test(cli, wrong_usage_names_the_argument_and_what_was_expected) {
         {"mailbox create a --overflow drop", "--overflow", "drop-oldest"},
         {"mailbox create a --max-bytes 1Gbit", "--max-bytes", "GiB"},
         {"mailbox create a --ttl 5", "--ttl", "ms, s, m, h or d"},
-        {"mailbox create a --retain soon", "--retain", "duration (1h) or a size"},
+        {"mailbox create a --retain soon", "--retain", "duration (3600s, 1h) or a size"},
         {"mailbox create a --dead-letter a/b", "--dead-letter", "expected 1 to 128"},
         {"mailbox create a --no-default=1", "--no-default", "expected no value"},
         {"mailbox create a --colour red", "--colour", "unknown option"},
