@@ -217,9 +217,11 @@ async function ofTwoNodesTheOtherIsNamed(page) {
     await visit(page, {});
     await sentence(page, 'All 3 nodes are up.');
     await mailroom('node', 'remove', 'n3');
+    await mailroom('node', 'drain', 'n1'); // n2 gets the only vote
+    await mailroom('node', 'resume', 'n1');
     await sentence(page, 'All 2 nodes are up.');
     await killNode('n2');
-    await sentence(page, /start n2\.|Node n2 is down/);
+    await sentence(page, 'start n2.');
     await page.locator('.health .warning').getByText('node remove n2 --accept-loss').waitFor();
 }
 

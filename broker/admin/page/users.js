@@ -18,13 +18,13 @@ const UserFields = ({ user }) => html`
     ${Object.entries(tagLabels).map(([tag, label]) => html`<${Check} key=${tag} label=${label} name=${tag} value=${user?.tags.includes(tag)} />`)}
     ${user?.tags.filter(tag => !Object.hasOwn(tagLabels, tag)).map(tag => html`<${Check} key=${tag} label=${printable(tag)} name=${`tag,${tag}`} value />`)}`;
 
-// No tag has a comma, so the prefix keeps the check boxes of other tags apart from the fields of these names.
-const bodyOf = ({ name, password, ...checked }) => ({ password: password || undefined, tags: Object.keys(checked).map(key => key.split(',').at(-1)) });
+// No tag has a comma, so the prefix keeps a tag such as "password" apart from that field.
+const bodyOf = ({ password, ...checked }) => ({ password: password || undefined, tags: Object.keys(checked).map(key => key.split(',').at(-1)) });
 
-async function create(fields) {
-    await expectMissing(api`users/${fields.name}`);
-    await send('PUT', api`users/${fields.name}`, bodyOf(fields));
-    leave({ user: fields.name });
+async function create({ name, ...fields }) {
+    await expectMissing(api`users/${name}`);
+    await send('PUT', api`users/${name}`, bodyOf(fields));
+    leave({ user: name });
 }
 
 const columns = [
