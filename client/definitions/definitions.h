@@ -19,7 +19,6 @@ struct restoring {
     void *arg;
     json_t *conflicts;  /* gets as keys the mailboxes that exist with other fixed settings */
     json_t *revived;    /* gets, by existing mailbox, a list of the subscriptions that it lacked */
-    bool creates_users; /* a user that exists is never changed */
     json_t *kept_users; /* gets a text for each user that is not restored */
 };
 

@@ -46,6 +46,7 @@ struct promotion {
     uint64_t inventory;  /* number of the latest InventoryAsk */
     usec_t inventory_at; /* when it began; 0: none is being taken */
     struct promotion_request *requests;
+    uint64_t removal; /* the id of the request for which this node has removed a lost voter */
 };
 
 /* ---- promotion.c ---- */
@@ -76,14 +77,12 @@ struct body *promotion_plan(struct controller *c, uint32_t generation, const str
 
 /* ---- lost_voter.c ---- */
 
-#define TEXT_LOST_VOTER                                                                                      \
-    "node %s is down or lacks its data, and two nodes pause without either: bring it back. If it is lost "   \
-    "for good, run 'mailroom node remove %s --accept-loss'"
-
 /* The other node of two, if that has the only vote and is silent; else NULL. */
 const struct metadata_node *lost_voter_of_two(struct controller *c);
+/* Tells an operator what to do about that node, and what its removal would lose. Returns ERR_UNSAFE. */
+enum err lost_voter_describe(const struct controller *c, const struct metadata_node *lost, struct err_detail *out);
 /* Takes a drain or a removal that names that node. ERR_OK: the request names another one. */
-enum err lost_voter_leave(struct controller *c, const struct command *request, enum loss_consent consent,
+enum err lost_voter_leave(struct controller *c, const struct command *request, const struct request_terms *terms,
                           struct err_detail *detail);
 
 /* ---- promotion_request.c ---- */

@@ -22,8 +22,8 @@ static void on_interrupt(int number) {
     interrupted = number;
 }
 
-/* A session that began before the cluster had formed learns the id only from a mailbox. */
-uint64_t backup_cluster_id(mr_client *client) {
+/* 0: not known. A session that began before the cluster had formed learns the id only from a mailbox. */
+static uint64_t cluster_id(mr_client *client) {
     const mr_mailbox_list *list = NULL;
     const mr_mailbox_info *info = NULL;
     uint64_t id = mr_client_cluster_id(client);
@@ -174,7 +174,7 @@ static json_t *commit(struct backup *b, int64_t began_us) {
     json_object_set_new(index, "names", json_true());
     if (b->folder.generation)
         json_object_set_new(index, "generation", json_integer(b->folder.generation));
-    if (b->folder.cluster && backup_goes_on(b) && backup_cluster_id(b->cli->client) != b->folder.cluster)
+    if (b->folder.cluster && backup_goes_on(b) && cluster_id(b->cli->client) != b->folder.cluster)
         folder_fail(&b->folder, MR_EUNAVAILABLE, "another cluster has taken over the address meanwhile");
     if (backup_goes_on(b) && generation(b) != b->folder.generation)
         folder_fail(&b->folder, MR_EUNAVAILABLE, "a site was promoted meanwhile");
@@ -260,7 +260,7 @@ static int run_backup(struct cli *cli, char **argv) {
                        .progress = {"read", isatty(STDERR_FILENO) ? PROGRESS_TERMINAL : PROGRESS_LINES}};
     if (definitions_all_reachable(cli, &b.folder.error)) {
         catch_interrupts();
-        b.folder.cluster = backup_cluster_id(cli->client);
+        b.folder.cluster = cluster_id(cli->client);
         b.folder.generation = generation(&b);
         if (folder_create(&b.folder))
             copy_cluster(&b);

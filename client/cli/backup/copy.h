@@ -42,7 +42,6 @@ struct backup {
     bool may_lack_moved;             /* jobs that moved meanwhile; a warning has said why */
 };
 
-uint64_t backup_cluster_id(mr_client *client); /* 0: not known */
 bool backup_goes_on(struct backup *b);
 /* Sets `sources`, `definitions` and `exported`, and writes the files of messages. */
 void copy_cluster(struct backup *b);

@@ -538,7 +538,7 @@ const struct command command_restore = {
     "nothing twice. A mailbox that has existed since the backup keeps its own messages. Definitions and\n"
     "mailboxes whose restore would remove messages are left out. Needs an administrator.\n"
     "A stream keeps its offsets and times, and is left out if it has had other messages.\n"
-    "No user is changed, and users are created only in another cluster than the backup's own.\n"
+    "No user is changed, and users are created only in a cluster that has never deleted one.\n"
     "With --vhost, only that virtual host is restored, without users.\n"
     "  --mailbox NAME  only this mailbox, also if it still exists, with its bindings and a lost aside;\n"
     "                  may be repeated\n"

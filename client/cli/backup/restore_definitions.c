@@ -2,12 +2,9 @@
 /* The first step of a restore: applies the definitions of the backup. */
 #include <string.h>
 
-#include "base/lineage.h"
-#include "client/cli/backup/copy.h"
 #include "client/cli/backup/restore.h"
 #include "client/cli/backup/scope.h"
 #include "client/cli/backup/stream.h"
-#include "client/lib/admin/admin.h"
 #include "model/aside.h"
 
 /* The failed messages of a mailbox come back with it. An aside that has outlived its mailbox has them. */
@@ -136,33 +133,6 @@ static bool too_tight(void *restore, const char *name, const struct mailbox_sett
     return json_is_true(json_object_get(entry, "too_tight"));
 }
 
-/* A recovered cluster has kept its users, so it counts as the backup's own. */
-static bool is_own_cluster(const struct restore *r) {
-    uint64_t saved = saved_of(r, NULL, NULL).cluster;
-    return saved && lineage_is_shared(backup_cluster_id(r->cli->client), saved);
-}
-
-static bool has_mailbox_of_backup(const struct restore *r, struct document *d) {
-    const mr_mailbox_list *live = NULL;
-    const json_t *saved = json_object_get(d->root, "mailboxes");
-    bool found = mr_mailboxes(r->cli->client, MR_TIMEOUT_DEFAULT, &live, NULL) != MR_OK;
-    for (size_t i = 0; !found && i < live->count; i++)
-        found = json_object_get(saved, live->mailboxes[i]->name) != NULL;
-    mr_info_free(live);
-    return found;
-}
-
-/* Whether a user that only the backup has may have been deleted here, also after an earlier restore. */
-static bool may_have_revoked(const struct restore *r, struct document *d) {
-    struct users table = {0};
-    if (is_own_cluster(r))
-        return true;
-    bool is_known = internal_users(r->cli->client, "", MR_TIMEOUT_DEFAULT, &table, NULL) == MR_OK;
-    bool had_only_creations = is_known && table.version == table.count;
-    users_free(&table);
-    return !had_only_creations && has_mailbox_of_backup(r, d);
-}
-
 static void name_kept_users(const struct restore *r, json_t *texts, const char *path) {
     warn_of_each(r, "left out: ", texts);
     if (json_array_size(texts))
@@ -192,7 +162,6 @@ int restore_definitions(struct restore *r, json_t *only, struct definitions_resu
                                         .arg = r,
                                         .conflicts = r->conflicts,
                                         .revived = r->revived,
-                                        .creates_users = code == EXIT_DONE && !may_have_revoked(r, &d),
                                         .kept_users = json_array()};
     const struct apply_mode mode = {.dry_run = r->dry_run,
                                     .yes = true, /* `keeps` guards the messages */

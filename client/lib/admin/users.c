@@ -52,6 +52,8 @@ static int table_read(mr_client *c, const char *name, usec_t deadline, struct us
     } else {
         code = error_set(error, MR_EPROTOCOL, "the response does not match the request");
     }
+    if (response->users_size && response->users_size->never_removed)
+        out->removed_at = 0;
     if (size && response->users_size)
         *size = *response->users_size;
     mr__response__free_unpacked(response, NULL);

@@ -45,6 +45,11 @@ class Changes(Case):
         self.do('mailbox create @', 'mailbox update @ --ttl 1ms', 'mailbox update @ --ttl 7d', 'publish @ a b c',
                 'mailbox update @ --ttl 1d', f'{limit} --yes', limit, 'vhost create empty', 'vhost delete empty')
 
+    def test_a_preview_invents_no_change(self):
+        self.do('mailbox create @')
+        preview = self.cluster.json('mailbox update --ttl 1h --dry-run', self.name)['price']['mailboxes']
+        self.assertEqual([row['setting'] for row in preview[0]['settings']], ['ttl'])
+
     def test_a_full_retention_is_no_obstacle(self):
         self.do('mailbox create @ --stream --retain 4KiB', *[f'publish @ {"x" * 1000}'] * 8)
         self.do('mailbox update @ --retain 4KiB', 'policy set @ ^@$ --max-deliveries 3')
@@ -129,8 +134,14 @@ class Restores(Case):
         self.assertEqual([text.split(':')[0] for text in other.json('restore', folder)['left_out']], ['user ops'])
         self.assertEqual(self.users(other), saved | {'ops': own})
         other.cli('user delete leaver')
+        other.cli('mailbox delete jobs')
+        self.assertIn('left out: user leaver', other.cli('restore', folder).stderr)
+        other.restart()
         self.assertIn('left out: user leaver', other.cli('restore', folder).stderr)
         self.assertEqual(self.users(other), {'ops': own})
+
+        file, = folder.glob('*/definitions.yaml')
+        self.assertIn('update user ops: admin, keys, permissions', self.do(f'definitions apply {file} --dry-run').stdout)
 
     def test_new_patterns_lift_no_quota(self):
         cluster = self.cluster = self.start(tls=True)

@@ -104,7 +104,7 @@ class Restore(harness.Case):
 
         more = 'users: {shop: {rules: [{pattern: keyed, rights: publish}]}}'
         self.assertEqual([new.json('definitions apply -', input=more)['changes'] for _ in range(2)],
-                         [['update user shop'], []])
+                         [['update user shop: rules'], []])
         self.assertEqual([len(new.json('user show shop')[field]) for field in ('rules', 'keys')], [3, 1])
 
     def test_messages_of_the_largest_size_are_restored(self):

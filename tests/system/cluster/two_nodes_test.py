@@ -80,6 +80,22 @@ class Copies(Case):
         self.expect_all(other)
         await_holders(other, 'q', voter, other)
 
+    def test_a_repeated_removal_spares_the_node_that_has_joined_again(self):
+        voter, other = self.pair()
+        voter.kill()
+        self.await_advice(other)
+        other.signal(signal.SIGSTOP, 'shard')  # the promotion waits for the shard's list of logs
+        removal = other.background(f'node remove {voter} --accept-loss')
+        until(lambda: 'has promised generation' in other.log(), 'the promotion')
+        harness.freeze(removal)
+        other.signal(signal.SIGCONT, 'shard')
+        shutil.rmtree(voter.data)
+        voter.start()
+        await_holders(other, 'q', voter, other)
+        removal.send_signal(signal.SIGCONT)
+        self.assertIn('is removed', removal.communicate(timeout=harness.PATIENCE)[0])
+        self.assertEqual(holders(other, 'q'), [['n1', 'n2']] * 4)
+
     def test_publishing_pauses_while_either_is_down(self):
         for node in self.pair():
             node.stop()
@@ -146,6 +162,14 @@ class DeadNode(Case):
         await_holders(voter, 'single', voter)
         voter.cli('publish single --lines', input='a\nb\nc\nd')
         self.expect_all(voter)
+
+    def test_the_advice_names_what_only_the_voter_has(self):
+        voter, other = self.pair()
+        voter.cli(f'node drain {other}')
+        until(lambda: holders(other, 'q') == [[voter.name]] * 4, 'the news of the drain')
+        voter.kill()
+        self.await_advice(other)
+        self.refusal(other, f'node remove {voter}', 'lose all messages of 4 partitions')
 
     def test_consent_costs_a_running_node_nothing(self):
         voter, other = self.pair()
