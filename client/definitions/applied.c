@@ -54,7 +54,6 @@ json_t *applied_leave_out(struct apply *a, const char *name, json_t *user, bool 
     }
     if (exists || is_new)
         return exists && json_is_object(user) ? news : user;
-    apply_leave(a, "the user %s stays deleted; give it another password in the file to create it again",
-                name);
+    apply_warn(a, "the user %s stays deleted; give it another password in the file to create it again", name);
     return NULL;
 }

@@ -8,8 +8,9 @@
  * if the user may publish to it, to the exchange, or to an exchange that leads there.
  *
  * An exchange in a virtual host where the user has no right is closed, unless an exchange to which the user
- * may publish leads there. The user gets only its bindings to mailboxes that the user may publish to. Without
- * any, all closed exchanges look alike, also missing ones.
+ * may publish leads there. The user gets only its bindings to mailboxes that the user may publish to. If there
+ * are none, or if a message could match one of them and a withheld one too, the user gets none. Such exchanges
+ * all look alike, also missing ones.
  */
 #include "gateway/routes/views.h"
 
@@ -20,6 +21,7 @@
 #include <string.h>
 #include <utlist.h>
 
+#include "base/minmax.h"
 #include "base/xalloc.h"
 #include "gateway/routes/private.h"
 
@@ -239,26 +241,51 @@ static void add_whole(const struct watch *w) {
     }
 }
 
+/* False only if no key can match both. Patterns are compared up to the dot before their first wildcard. */
+static bool may_overlap(enum exchange_type type, const char *a, const char *b) {
+    if (type != EXCHANGE_DIRECT && type != EXCHANGE_TOPIC)
+        return true;
+    size_t literal = MIN(strcspn(a, "*#"), strcspn(b, "*#"));
+    bool has_wildcard = type == EXCHANGE_TOPIC && (strpbrk(a, "*#") || strpbrk(b, "*#"));
+    return has_wildcard ? strncmp(a, b, literal ? literal - 1 : 0) == 0 : strcmp(a, b) == 0;
+}
+
+static bool is_own(const struct session *s, const struct binding *b) {
+    return !b->to_exchange && rights_on_mailbox(s, MAY_ROUTE, b->mailbox, NULL);
+}
+
+/* Whether the user has bindings here, and whatever matches one of them matches none of the others. */
+static bool own_bindings_stand_apart(const struct session *s, const struct exchange *e) {
+    enum { COMPARISONS_MAX = 1 << 20 };
+    const struct binding **sorted = xcalloc(e->count + 1, sizeof(struct binding *)); /* own ones first */
+    size_t own = 0, others = e->count;
+    BINDINGS_EACH(e, b) {
+        sorted[is_own(s, b) ? own++ : --others] = b;
+    }
+    bool are_apart = own > 0 && own * (e->count - own) <= COMPARISONS_MAX;
+    for (size_t i = 0; are_apart && i < own; i++)
+        for (size_t k = others; are_apart && k < e->count; k++)
+            are_apart = !may_overlap(e->type, sorted[i]->key, sorted[k]->key);
+    free(sorted);
+    return are_apart;
+}
+
 static void add_closed(const struct watch *w) {
     const struct session *s = w->view->session;
     const struct exchange *e = exchanges_find(&s->gateway->routes->exchanges, w->of->name);
     struct exchange_change edit = {.action = EXCHANGE_CREATE, .type = EXCHANGE_FANOUT};
-    bool is_shown = false;
-    for (const struct binding *b = e && !e->internal ? exchange_first_binding(e, "") : NULL; b;
-         b = binding_next(b)) {
-        if (b->to_exchange || !rights_on_mailbox(s, MAY_ROUTE, b->mailbox, NULL))
-            continue;
-        if (!is_shown) {
-            exchange_edit_of(e, NULL, true, &edit);
-            edit.alternate[0] = 0;
+    if (e && !e->internal && own_bindings_stand_apart(s, e)) {
+        exchange_edit_of(e, NULL, true, &edit);
+        edit.alternate[0] = 0;
+        add_edit(w, &edit);
+        BINDINGS_EACH(e, b) {
+            if (!is_own(s, b))
+                continue;
+            exchange_edit_of(e, b, true, &edit);
             add_edit(w, &edit);
         }
-        is_shown = true;
-        exchange_edit_of(e, b, true, &edit);
-        add_edit(w, &edit);
-    }
-    if (is_shown)
         return;
+    }
     /* Every key leads to a hidden mailbox, so the gateway denies each publish. */
     name_copy(edit.exchange, w->of->name);
     add_edit(w, &edit);

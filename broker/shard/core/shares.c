@@ -14,7 +14,6 @@
 enum {
     FINE_STEPS = 1024,  /* the node knows each host's sum to this part of the backlog limit, */
     COARSE_STEPS = 64,  /* or to this part while no host can be near its share */
-    OVERSHOOT_PART = 4, /* of the backlog limit: the most that shares.overshoot_bytes can be */
     LIST_ITEMS_MAX = 4096
 };
 
@@ -245,6 +244,11 @@ static uint64_t overshoot_bytes(const struct shares *all, const Mr__VhostMemory 
     return MAX(last_message, stored_before);
 }
 
+/* The batches that are on their way when a publisher is stopped can be more than a quarter of a small backlog. */
+static uint64_t overshoot_max(uint64_t backlog_limit) {
+    return MAX(backlog_limit / 4, MIN(backlog_limit / 2, 16 * MIB));
+}
+
 static void report_shortage(struct shares *all, struct vhost_account *a) {
     list_add(&all->report.shortages, &a->node);
     if (distance(used_bytes(&a->node), a->announced_bytes) <= all->backlog_limit / COARSE_STEPS)
@@ -306,7 +310,7 @@ void shares_review(struct shard *s) {
         review_account(s, a);
         forget_if_unused(all, a);
     }
-    all->overshoot_bytes = MIN(all->overshoot_bytes, b->backlog_limit / OVERSHOOT_PART);
+    all->overshoot_bytes = MIN(all->overshoot_bytes, overshoot_max(b->backlog_limit));
     if (b->full)
         report_largest(all);
 }

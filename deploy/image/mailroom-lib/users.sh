@@ -146,7 +146,7 @@ apply_definitions() { # FILE...
         "${apply[@]}" || { [ -n "$members" ] && "${apply[@]}"; } || fail "cannot load the definitions $file"
     done
     [[ -z $unrecorded || $# = 0 ]] || warn "the definitions' users are taken as applied, because the cluster's" \
-        "users have been edited. If the file has newer ones, run: mailroom definitions apply FILE"
+        "users have been edited. To compare them, run: mailroom definitions apply FILE --dry-run"
     [ $# = 0 ] || awk '!seen[$0]++' "$state"/applied.* | store container-definitions
 }
 

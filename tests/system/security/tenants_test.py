@@ -258,6 +258,21 @@ class Knowledge(Tenants):
         self.do('user update sender --publish vh.secrethost.secretexchange')
         until(lambda: publish('secretkey'), 'the right on the exchange')
 
+    def test_no_copy_is_left_out_silently_across_hosts(self):
+        user = self.cluster.user('apart', '--publish vh.shop.*')
+        self.do('mailbox create vh.shop.mine', 'mailbox create vh.other.theirs')
+        rows = [('topic', 'shop.#', 'bank.#', True), ('topic', 'shop.#', '#', False), ('topic', 'shop.new', '*.new', False),
+                ('direct', 'shop.new', 'shop.newer', True), ('direct', 'shop.new', 'shop.new', False),
+                ('fanout', 'a', 'b', False)]
+        for number, (kind, own, other, works) in enumerate(rows):
+            exchange = f'vh.other.x{number}'
+            self.do(f'exchange create {exchange} --type {kind}', f'exchange bind {exchange} vh.shop.mine --key {own}',
+                    f'exchange bind {exchange} vh.other.theirs --key {other}')
+            result = self.do(f'publish shop.new text --exchange {exchange}', user=user, check=False)
+            self.assertEqual(result.returncode == 0, works, (kind, own, other, result.stderr))
+        self.assertEqual(self.do('mailbox peek vh.shop.mine').stdout, 'text\n' * 2)
+        self.do('mailbox delete vh.shop.mine', 'vhost delete other --yes')
+
 
 class KnowledgeInDefaultHost(Knowledge):
     default_host = {**OWN, 'V': '/', 'U': 'local'}
