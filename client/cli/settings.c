@@ -74,6 +74,7 @@ static void note_policy(const struct setting *row, const struct declaration *d, 
     bool has_own = row->type == SETTING_CHOICE || setting_is_on(row, &d->own);
     struct declaration alone = *d;
     memset(alone.policies, 0, sizeof alone.policies);
+    alone.own = settings_own_shown(d);
     alone.own.overflow = settings_acting_overflow(&alone, &d->own);
     const struct setting_origin origin = setting_origin(row, d);
     if (origin.kind)

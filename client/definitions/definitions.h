@@ -37,6 +37,7 @@ struct definitions_options {
     bool logged_in;                    /* false: the cluster has no users */
     const char *user; /* who is logged in; may be NULL. A RabbitMQ file changes this user last */
     bool exact;       /* a user or policy of RabbitMQ that cannot be carried over is an error */
+    bool revives_none; /* an exported login is an error if its user may have been deleted here */
     bool dry_run;
     /* If not NULL, a policy of RabbitMQ gets these fields and settings in place of its earlier own ones. */
     const struct policy *policy_settings;

@@ -69,7 +69,8 @@ static json_t *name_or_null(const char *name) {
 }
 
 void json_set_origins(json_t *mailbox, const mr_declared *d) {
-    const struct mailbox_settings own = internal_declaration(d).own;
+    const struct declaration declaration = internal_declaration(d);
+    const struct mailbox_settings own = settings_own_shown(&declaration);
     const unsigned fields[] = {d->policy_fields, d->operator_fields};
     static const char *const words[] = {"policy", "operator_policy"};
     json_t *origins = json_object(), *value;

@@ -95,6 +95,8 @@ bool policy_is_for_streams(const struct policy *p);
 bool policy_aims_at(const struct policy *p, const char *mailbox, const struct mailbox_settings *s);
 bool policy_aims_at_exchanges(const struct policy *p);
 
+/* d->own for people: with the ack timeout that the mailbox would have without policies. */
+struct mailbox_settings settings_own_shown(const struct declaration *d);
 /* The settings in force for a mailbox with these policies (NULL: none of that layer). They are valid if
  * d->own is. Sets d->policies, and clears d->lowest_counts unless it shortens the retention.
  * docs/policies.md has the rules. */

@@ -129,6 +129,7 @@ static bool apply(struct inquiry *q, json_t *root, bool is_single) {
                                                 .logged_in = true,
                                                 .user = q->by.user,
                                                 .exact = is_single,
+                                                .revives_none = true,
                                                 .policy_settings = q->policy_settings,
                                                 .dry_run = q->dry_run,
                                                 .agrees = is_single ? NULL : before_import,

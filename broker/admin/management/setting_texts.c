@@ -187,6 +187,7 @@ json_t *setting_texts_of_mailbox(mr_client *client, const char *name, mr_error *
                                                queue_argument_name(row)));
     }
     mr_info_free(info);
-    return json_pack("{s:o, s:o, s:o, s:o}", "own", setting_texts(&d.own, POLICY_FIELDS), "in_force",
+    const struct mailbox_settings own = settings_own_shown(&d);
+    return json_pack("{s:o, s:o, s:o, s:o}", "own", setting_texts(&own, POLICY_FIELDS), "in_force",
                      in_force, "origins", origins, "warnings", warnings);
 }

@@ -49,6 +49,8 @@ class Changes(Case):
         self.do('mailbox create @')
         preview = self.cluster.json('mailbox update --ttl 1h --dry-run', self.name)['price']['mailboxes']
         self.assertEqual([row['setting'] for row in preview[0]['settings']], ['ttl'])
+        self.do(f'policy set @ ^{self.name}$ --ack-timeout 5m')
+        self.assertIn('its own: 30m', self.do('mailbox show @').stdout)
 
     def test_a_full_retention_is_no_obstacle(self):
         self.do('mailbox create @ --stream --retain 4KiB', *[f'publish @ {"x" * 1000}'] * 8)

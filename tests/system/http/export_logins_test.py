@@ -75,6 +75,17 @@ class ExportLogins(harness.Case):
         self.assertEqual([outcome(self.cluster, 'changed'), outcome(self.cluster, 'removed'),
                           outcome(self.cluster, 'changed', OTHER)], [SASL_AUTH, SASL_AUTH, SASL_OK])
 
+    def test_an_old_export_revives_no_user_unasked(self):
+        cluster = self.start(tls=True)
+        send(cluster, 'PUT', 'users/gone', json.dumps(dict(password=PASSWORD, tags='administrator')))
+        old = cluster['n1'].http('/api/definitions')[1]
+        cluster.cli('user delete gone')
+        with self.assertRaisesRegex(harness.Failed, '400 .*user gone.*definitions apply'):
+            send(cluster, 'POST', 'definitions', old)
+        self.assertEqual(outcome(cluster, 'gone'), SASL_AUTH)
+        cluster.cli('definitions apply -', input=old)
+        self.assertEqual(outcome(cluster, 'gone'), SASL_OK)
+
     def test_a_password_in_the_entry_wins(self):
         send(self.cluster, 'PUT', 'users/first', json.dumps(dict(password=PASSWORD, tags='')))
         file = json.loads(self.export())

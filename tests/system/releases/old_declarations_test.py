@@ -61,7 +61,7 @@ class Queues(upgrading.Case):
         def shown():
             mailbox = cluster.json('mailbox show old')
             return mailbox['overflow'], mailbox['dead_letter_on']
-        cluster.cli('policy set cap . --yes --max-messages 3 --dead-letter-exchange amq.fanout')
+        cluster.cli('policy set cap . --max-messages 3 --dead-letter-exchange amq.fanout')
         declare(cluster, 'old', too_long_to_store)
         stop_all_and_run(cluster)
         finish(cluster)
