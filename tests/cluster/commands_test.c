@@ -122,9 +122,9 @@ STORY(commands, publish_accepts_text_lines_and_files, .nodes = 1) {
     SHELL(c, 0, "mailroom consume a --count 3");
     EXPECT_OUTPUT("one\ntwo words\n\n");
     SHELL(c, 0, "printf 'a\\n\\nb\\n\\n' | mailroom --json publish a --lines");
-    cr_assert_eq(output_number("published"), 4);
-    SHELL(c, 0, "printf 'c\\r\\nlast' | mailroom publish a --lines && mailroom consume a --count 6");
-    EXPECT_OUTPUT("a\n\nb\n\nc\r\nlast\n");
+    cr_assert_eq(output_number("published"), 3);
+    SHELL(c, 0, "printf 'c\\r\\nlast' | mailroom publish a --lines && mailroom consume a --count 5");
+    EXPECT_OUTPUT("a\n\nb\nc\nlast\n");
     SHELL(c, 0, "printf '' | mailroom --json publish a --lines");
     cr_assert_eq(output_number("published"), 0);
     SHELL(c, 0,

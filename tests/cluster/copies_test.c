@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-/* A mailbox has all its replicas from the first message on, even while a node is down. A single replica
- * does not move before there are enough nodes for more replicas. */
+/* A mailbox has all its replicas from the first message on, even while a node is down. Balancing never
+ * moves a single replica. */
 #include <poll.h>
 #include <signal.h>
 #include <stdio.h>
@@ -74,16 +74,17 @@ static bool all_have_three(void) {
     return three;
 }
 
-STORY_WITH_CLIENT(copies, a_single_replica_stays_with_two_nodes_and_becomes_three_with_three_nodes,
-                  .nodes = 1) {
+STORY_WITH_CLIENT(copies, a_single_replica_stays_until_its_mailbox_asks_for_more, .nodes = 1) {
     for (int i = 0; i < MAILBOXES; i++)
-        SHELL(c, 0, "mailroom mailbox create box-%d && mailroom publish box-%d kept", i, i);
+        SHELL(c, 0, "mailroom mailbox create box-%d --replicas 1 && mailroom publish box-%d kept", i, i);
     node_join(c);
     cluster_wait_alive(c);
     expect_to_stay("n1", BALANCE_MS);
     SHELL(c, 0, "mailroom mailbox create new");
     cr_assert_eq(leader_of(c, client, "new"), 1, "a new mailbox must use the empty node");
     node_join(c);
+    for (int i = 0; i < MAILBOXES; i++)
+        SHELL(c, 0, "mailroom mailbox update box-%d --replicas 3", i);
     UNTIL(c, all_have_three());
     lose_disk(0);
     for (int i = 0; i < MAILBOXES; i++) {
