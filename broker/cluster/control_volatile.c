@@ -57,7 +57,8 @@ bool restart_elsewhere(struct control *c, struct watch *w, const char *why, usec
 }
 
 bool volatile_restart(struct control *c, struct watch *w, usec_t now) {
-    return is_lost(c, control_partition(c, w)) && restart_elsewhere(c, w, "most of its disks were replaced", now);
+    return is_lost(c, control_partition(c, w)) &&
+           restart_elsewhere(c, w, "most of its disks were replaced", now);
 }
 
 void control_on_count(struct control *c, uint64_t partition, uint64_t epoch, uint64_t messages, bool sealed,

@@ -35,8 +35,8 @@ struct definitions_options {
     const char *vhost;                 /* for the entries of a RabbitMQ file that name none; may be NULL */
     bool only_vhost;                   /* an entry outside `vhost` is an error */
     bool logged_in;                    /* false: the cluster has no users */
-    const char *user; /* who is logged in; may be NULL. A RabbitMQ file changes this user last */
-    bool exact;       /* a user or policy of RabbitMQ that cannot be carried over is an error */
+    const char *user;  /* who is logged in; may be NULL. A RabbitMQ file changes this user last */
+    bool exact;        /* a user or policy of RabbitMQ that cannot be carried over is an error */
     bool revives_none; /* an exported login is an error if its user may have been deleted here */
     bool dry_run;
     /* If not NULL, a policy of RabbitMQ gets these fields and settings in place of its earlier own ones. */

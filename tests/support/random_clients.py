@@ -320,7 +320,8 @@ class Commands(Actor):
         'mailbox create QUEUE --partitions <1|3> --durability <synced|written|none> '
         '--dispatch <round-robin|least-loaded|key|exclusive> <|--retain 2s|--priorities 3|--dedup-window 1s>',
         'mailbox create STREAM --stream',
-        'mailbox update QUEUE <--ttl 1s|--max-messages 50|--ack-timeout 1s|--max-deliveries 2|--dead-letter QUEUE> --yes',
+        'mailbox update QUEUE <--ttl 1s|--max-messages 50|--ack-timeout 1s|--max-deliveries 2|--dead-letter QUEUE>'
+        ' --yes',
         'mailbox <show|peek|export> MAILBOX', 'mailbox <purge|delete> MAILBOX', 'explain MAILBOX',
         'mailbox redrive QUEUE --count 20 <|--to QUEUE>', 'mailbox set-aside QUEUE --offset <0|5|50>',
         'subscription <create|create|pause|resume|delete> <q0|s0> sub',

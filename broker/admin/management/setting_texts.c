@@ -188,6 +188,6 @@ json_t *setting_texts_of_mailbox(mr_client *client, const char *name, mr_error *
     }
     mr_info_free(info);
     const struct mailbox_settings own = settings_own_shown(&d);
-    return json_pack("{s:o, s:o, s:o, s:o}", "own", setting_texts(&own, POLICY_FIELDS), "in_force",
-                     in_force, "origins", origins, "warnings", warnings);
+    return json_pack("{s:o, s:o, s:o, s:o}", "own", setting_texts(&own, POLICY_FIELDS), "in_force", in_force,
+                     "origins", origins, "warnings", warnings);
 }

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * Of two nodes, one has the only vote. If that node is lost, no controller can commit its removal. So the other
- * node removes it by promoting itself (promotion.h), which also fences the lost node, should that return.
+ * Of two nodes, one has the only vote. If that node is lost, no controller can commit its removal. So the
+ * other node removes it by promoting itself (promotion.h), which also fences the lost node, should that
+ * return.
  */
 #include <stdio.h>
 #include <string.h>
@@ -30,22 +31,25 @@ const struct metadata_node *lost_voter_of_two(struct controller *c) {
     return is_silent ? other : NULL;
 }
 
-enum err lost_voter_describe(const struct controller *c, const struct metadata_node *lost, struct err_detail *out) {
+enum err lost_voter_describe(const struct controller *c, const struct metadata_node *lost,
+                             struct err_detail *out) {
     const struct metadata_partition *p = NULL;
     size_t only_there = 0;
     char loss[96] = "";
     while ((p = metadata_partition_next(c->metadata, p ? p->id : 0)))
-        only_there += p->record.current.count == 1 && metadata_node_of(c->metadata, p->record.leader, NULL) == lost;
+        only_there +=
+            p->record.current.count == 1 && metadata_node_of(c->metadata, p->record.leader, NULL) == lost;
     if (only_there)
         snprintf(loss, sizeof loss, ", and lose all messages of %zu partitions", only_there);
-    return err_set(out, ERR_UNSAFE,
-                   "node %s is down or lacks its data, and two nodes need both: bring it back. Or run 'mailroom node "
-                   "remove %s --accept-loss'%s",
-                   lost->info.name, lost->info.name, loss);
+    return err_set(
+        out, ERR_UNSAFE,
+        "node %s is down or lacks its data, and two nodes need both: bring it back. Or run 'mailroom node "
+        "remove %s --accept-loss'%s",
+        lost->info.name, lost->info.name, loss);
 }
 
-enum err lost_voter_leave(struct controller *c, const struct command *request, const struct request_terms *terms,
-                          struct err_detail *detail) {
+enum err lost_voter_leave(struct controller *c, const struct command *request,
+                          const struct request_terms *terms, struct err_detail *detail) {
     const struct metadata_node *lost = lost_voter_of_two(c);
     const char *name = request->node_state.name;
     if (!lost || strcmp(lost->info.name, name) != 0 || fence_frozen(c))
@@ -55,7 +59,8 @@ enum err lost_voter_leave(struct controller *c, const struct command *request, c
     if (!fence_has_listened(c))
         return err_set(detail, ERR_UNAVAILABLE, "node %s has just started", c->config->node);
     struct node_set self = only_self(c);
-    struct metadata *whole = promotion_metadata(c); /* the log may have a third node that is not applied yet */
+    struct metadata *whole =
+        promotion_metadata(c); /* the log may have a third node that is not applied yet */
     bool are_two = other_of_two(c, whole) != NULL;
     uint32_t generation = rescue_generation(whole, &self);
     metadata_free(whole);

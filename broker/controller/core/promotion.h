@@ -80,10 +80,11 @@ struct body *promotion_plan(struct controller *c, uint32_t generation, const str
 /* The other node of two, if that has the only vote and is silent; else NULL. */
 const struct metadata_node *lost_voter_of_two(struct controller *c);
 /* Tells an operator what to do about that node, and what its removal would lose. Returns ERR_UNSAFE. */
-enum err lost_voter_describe(const struct controller *c, const struct metadata_node *lost, struct err_detail *out);
+enum err lost_voter_describe(const struct controller *c, const struct metadata_node *lost,
+                             struct err_detail *out);
 /* Takes a drain or a removal that names that node. ERR_OK: the request names another one. */
-enum err lost_voter_leave(struct controller *c, const struct command *request, const struct request_terms *terms,
-                          struct err_detail *detail);
+enum err lost_voter_leave(struct controller *c, const struct command *request,
+                          const struct request_terms *terms, struct err_detail *detail);
 
 /* ---- promotion_request.c ---- */
 

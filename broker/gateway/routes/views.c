@@ -8,9 +8,9 @@
  * if the user may publish to it, to the exchange, or to an exchange that leads there.
  *
  * An exchange in a virtual host where the user has no right is closed, unless an exchange to which the user
- * may publish leads there. The user gets only its bindings to mailboxes that the user may publish to. If there
- * are none, or if a message could match one of them and a withheld one too, the user gets none. Such exchanges
- * all look alike, also missing ones.
+ * may publish leads there. The user gets only its bindings to mailboxes that the user may publish to. If
+ * there are none, or if a message could match one of them and a withheld one too, the user gets none. Such
+ * exchanges all look alike, also missing ones.
  */
 #include "gateway/routes/views.h"
 

@@ -12,8 +12,8 @@
 #include "shard/core/core.h"
 
 enum {
-    FINE_STEPS = 1024,  /* the node knows each host's sum to this part of the backlog limit, */
-    COARSE_STEPS = 64,  /* or to this part while no host can be near its share */
+    FINE_STEPS = 1024, /* the node knows each host's sum to this part of the backlog limit, */
+    COARSE_STEPS = 64, /* or to this part while no host can be near its share */
     LIST_ITEMS_MAX = 4096
 };
 
@@ -244,7 +244,8 @@ static uint64_t overshoot_bytes(const struct shares *all, const Mr__VhostMemory 
     return MAX(last_message, stored_before);
 }
 
-/* The batches that are on their way when a publisher is stopped can be more than a quarter of a small backlog. */
+/* The batches that are on their way when a publisher is stopped can be more than a quarter of a small
+ * backlog. */
 static uint64_t overshoot_max(uint64_t backlog_limit) {
     return MAX(backlog_limit / 4, MIN(backlog_limit / 2, 16 * MIB));
 }

@@ -143,7 +143,8 @@ class Restores(Case):
         self.assertEqual(self.users(other), {'ops': own})
 
         file, = folder.glob('*/definitions.yaml')
-        self.assertIn('update user ops: admin, keys, permissions', self.do(f'definitions apply {file} --dry-run').stdout)
+        preview = self.do(f'definitions apply {file} --dry-run').stdout
+        self.assertIn('update user ops: admin, keys, permissions', preview)
 
     def test_new_patterns_lift_no_quota(self):
         cluster = self.cluster = self.start(tls=True)

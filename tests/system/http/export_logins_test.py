@@ -97,7 +97,8 @@ class ExportLogins(harness.Case):
     def test_only_administrators_get_keys(self):
         node, observer = self.cluster['n1'], self.cluster.user('observer', '--observe')
         self.assertIn('mrp1_', self.export())
-        for path, user, expected in (('definitions', observer, 401), ('definitions/%2F', None, 200), ('users', None, 200)):
+        rows = ('definitions', observer, 401), ('definitions/%2F', None, 200), ('users', None, 200)
+        for path, user, expected in rows:
             status, text = node.http('/api/' + path, user)
             self.assertEqual(status, expected, text)
             self.assertNotRegex(text, 'mrp1_|mailroom_login')

@@ -261,7 +261,8 @@ class Knowledge(Tenants):
     def test_no_copy_is_left_out_silently_across_hosts(self):
         user = self.cluster.user('apart', '--publish vh.shop.*')
         self.do('mailbox create vh.shop.mine', 'mailbox create vh.other.theirs')
-        rows = [('topic', 'shop.#', 'bank.#', True), ('topic', 'shop.#', '#', False), ('topic', 'shop.new', '*.new', False),
+        rows = [('topic', 'shop.#', 'bank.#', True), ('topic', 'shop.#', '#', False),
+                ('topic', 'shop.new', '*.new', False),
                 ('direct', 'shop.new', 'shop.newer', True), ('direct', 'shop.new', 'shop.new', False),
                 ('fanout', 'a', 'b', False)]
         for number, (kind, own, other, works) in enumerate(rows):
