@@ -58,6 +58,7 @@ static void add(struct log *l, uint64_t index, uint64_t epoch) {
 void losses_cut(struct sim *s, struct log *l, uint64_t partition, uint64_t index, uint64_t epoch) {
     sim_trace(s, "p%d: lost behind index %llu", (int)partition, (unsigned long long)index);
     sim_count(s, RARE_commits_lost);
+    s->clients->dead_letters_lost = true; /* the lost entries may have counted or stored one */
     for (uint64_t i = index + 1; i <= l->applied; i++) {
         l->slots[i].committed = false;
         l->slots[i].state = 0;
