@@ -88,7 +88,9 @@ static uint64_t expected_start(struct sim *s, const struct partition *at, struct
             (start.from == READER_TIME && mailbox_wall_time(at->mailbox, m->stamp) >= (int64_t)start.value))
             return offset;
         last = batches_at(&ledger_of(at)->batches, offset)->base;
-        REQUIRE(s, offset + 1 < end || last == m->base, at->id, offset, "the last batch is merged");
+        bool may_lack_last = check_log(s, at->id)->recovered; /* an operator may have given that batch up */
+        REQUIRE(s, offset + 1 < end || last == m->base || may_lack_last, at->id, offset,
+                "the last batch is merged");
     }
     return start.from == READER_LAST ? last : end;
 }
