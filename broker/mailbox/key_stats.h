@@ -1,0 +1,15 @@
+// SPDX-License-Identifier: Apache-2.0
+/* What statistics say about a key. The leader knows only its hash, so a message stands for the key. */
+#ifndef MAILROOM_MAILBOX_KEY_STATS_H
+#define MAILROOM_MAILBOX_KEY_STATS_H
+
+#include <stdint.h>
+
+struct key_line_stats {
+    uint64_t offset;       /* of its first waiting message */
+    uint64_t waiting;      /* 0: there is no such key */
+    uint32_t under_way;    /* messages that are delivered, or wait for a retry */
+    int64_t stalled_since; /* log time since when all its places wait for retries; 0: they do not */
+};
+
+#endif
