@@ -385,7 +385,7 @@ static void try_update(struct attempt *a, const struct change *c) {
     settings_merge(&update.values, &c->request.values, request_fields(&update));
     request_imply_causes(&update, &before);
     uint32_t fields = request_fields(&update);
-    check(a, settings_check_switch(next.own.dispatch, update.values.dispatch, &detail), &detail);
+    check(a, settings_check_change(&next.own, &update.values, &detail), &detail);
     if (a->error->code)
         return;
     next.own = update.values;

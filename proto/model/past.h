@@ -20,7 +20,8 @@ enum {
     STORED_ORDER_SETTING = 9,
     STORED_REJECTING_POLICIES = 10,
     STORED_NAMED_SETTINGS = 10, /* the rows that a creation or an update names */
-    STORED_SAFE_DEFAULTS = 10
+    STORED_SAFE_DEFAULTS = 10,
+    STORED_KEY_LIMIT_SETTING = 10
 };
 
 #endif

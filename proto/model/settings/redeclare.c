@@ -50,18 +50,14 @@ static const enum redeclare_answer answers[DIFFERENCES][REDECLARERS] = {
 };
 /* clang-format on */
 
-static bool can_change(const struct setting *row, const struct mailbox_settings *has,
-                       const struct mailbox_settings *wanted) {
-    if (SETTING_IS(row, dispatch))
-        return dispatch_may_become(has->dispatch, wanted->dispatch);
-    return row->update;
-}
-
-/* A program that is older than a switch asks for any of its modes, or leaves the switch off. */
+/* A program that is older than a switch asks for any of its modes, or leaves the switch off. The value of
+ * a promise is switched in the same way. */
 static bool is_decided_switch(const struct setting *row, const struct declaration *d,
                               const struct mailbox_settings *wanted) {
-    if (row->role != ROLE_SWITCH || !(row->update & (d->chosen | settings_from_policies(d))))
+    if (!(row->update & (d->chosen | settings_from_policies(d))))
         return false;
+    if (row->role != ROLE_SWITCH)
+        return row->role == ROLE_PROMISE;
     return row->words || !setting_is_on(row, wanted);
 }
 
@@ -108,11 +104,11 @@ static enum difference classify(const struct redeclaration *r, const struct sett
         return SAME;
     if (row->role == ROLE_KIND)
         return OTHER_KIND;
-    if (row->role == ROLE_PROMISE && setting_is_on(row, wanted))
+    if (row->role == ROLE_PROMISE && !setting_is_on(row, has))
         return MISSING_PROMISE;
     if (is_unnamed(row, r))
         return UNNAMED;
-    bool changes = can_change(row, has, wanted);
+    bool changes = setting_may_become(row, has, wanted);
     if (changes && is_decided_switch(row, r->existing, wanted))
         return DECIDED_SWITCH;
     if (changes && row->update & decided_fields(r->existing))
