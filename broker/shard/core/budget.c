@@ -101,6 +101,7 @@ void budget_relieve(struct shard *s) {
     struct budget *b = &s->budget;
     bool caches = b->cache_bytes > b->cache_limit / 4 * 3,
          backlog = budget_node_backlog(b) > b->backlog_limit / 4 * 3 || s->shares.report.shortages.count;
+    read_cache_trim(s, SIZE_MAX);
     s->logs.kept_memory_max = backlog ? b->backlog_limit / KEPT_PART / b->shards : 0;
     if (!b->limit || !(caches || backlog) || shard_now(s) < b->relieve_at)
         return;

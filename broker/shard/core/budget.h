@@ -6,7 +6,7 @@
  *   backlog   mailboxes' state, the journal's index     clients' batches get NO_MEMORY
  *   transit   bytes that wait for a disk or a majority  batches get BUSY; leaders pause sending here
  *   cache     recent log entries                        entries are read from disk
- *   reads     batches from disk; as much as the cache   the oldest are dropped (deliver.c, replay.c)
+ *   reads     batches from disk; as much as the cache   the oldest are dropped (read_cache.h, replay.h)
  *
  * The shards of a node share the first two, so that one partition can use all of them: each reports its use
  * to the others. A shard reports a full backlog or disk to all shards, and the majority decides: see

@@ -14,7 +14,6 @@ enum {
     READING_BYTES_MAX = 512 << 10, /* the last read may exceed it */
     BATCH_BYTES_MIN = 16 << 10,    /* a small batch counts for so much, because it takes a read too */
     PASSED_BYTES_MAX = 4 << 20,    /* kept for readers that follow closely */
-    KEPT_BYTES_DEFAULT = 64 << 20, /* without limits.memory */
     PATIENCE_US = 1000000          /* for how long urgent reads may overtake another one */
 };
 
@@ -154,8 +153,8 @@ static void on_read(struct rlog_read *job, usec_t now) {
 
 /* The limit is shared with the batches that were read for consumers. Those may take half of it. */
 static size_t kept_bytes_max(const struct shard *s) {
-    size_t most = s->budget.limit ? s->budget.cache_limit : KEPT_BYTES_DEFAULT;
-    return most - MIN(s->reads_bytes, most / 2);
+    size_t most = s->budget.limit ? s->budget.cache_limit : SHARD_READS_BYTES_DEFAULT;
+    return most - MIN(read_cache_bytes(s), most / 2);
 }
 
 void replay_turn(struct shard *s) {
