@@ -43,7 +43,7 @@ static const char *options_of_client(const struct cli *cli) {
 
 static void on_notice(void *cli, int kind, const mr_error *detail) {
     if (kind == MR_NOTICE_READER_OVERTAKEN || kind == MR_NOTICE_SETTINGS_IGNORED ||
-        kind == MR_NOTICE_KEYS_UNORDERED || kind == MR_NOTICE_CREDENTIALS_KEPT)
+        kind == MR_NOTICE_CREDENTIALS_KEPT)
         cli_warn(cli, "%s", detail->text);
 }
 

@@ -24,12 +24,6 @@ static void on_signal(int number) {
     sem_post(&stop);
 }
 
-static void on_notice(void *ctx, int kind, const mr_error *detail) {
-    (void)ctx;
-    if (kind == MR_NOTICE_KEYS_UNORDERED)
-        fprintf(stderr, "%s\n", detail->text);
-}
-
 /* Replace this with the work of your program. */
 static void work(void *ctx, mr_consumer *consumer, mr_message *job) {
     char text[64];
@@ -67,11 +61,10 @@ int main(int argc, char **argv) {
     static int failed;
     mr_consumer_options options = {
         .struct_size = sizeof options, .consume = work, .threads = THREADS, .ended = ended, .ctx = &failed};
-    mr_client_options notices = {.struct_size = sizeof notices, .notice = on_notice};
     mr_client *client;
     mr_consumer *worker;
     mr_error error;
-    if (mr_client_open(&notices, &client, &error) != MR_OK ||
+    if (mr_client_open(NULL, &client, &error) != MR_OK ||
         mr_mailbox_ensure(client, argv[1], NULL, MR_TIMEOUT_DEFAULT, &error) != MR_OK ||
         mr_consumer_open(client, argv[1], &options, MR_TIMEOUT_DEFAULT, &worker, &error) != MR_OK) {
         fprintf(stderr, "%s\n", error.text);

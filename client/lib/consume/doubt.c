@@ -54,8 +54,10 @@ void doubt_begin(mr_consumer *k) {
     DL_CONCAT2(older, k->doubt.runs, queue_prev, queue_next);
     k->doubt.runs = older;
     k->queue = NULL;
-    for (struct run *r = k->doubt.runs; r; r = r->queue_next)
+    for (struct run *r = k->doubt.runs; r; r = r->queue_next) {
+        order_leave_line(r);
         hold_back(k, r, r->doubt == DOUBT_ASKED ? DOUBT_ASKED : DOUBT_UNASKED);
+    }
     consumer_update_fd(k);
     consumer_dirty(k);
     client_kick(k->client);

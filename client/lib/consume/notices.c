@@ -18,19 +18,6 @@ void notice_consumer_ended(const mr_consumer *k) {
     notice_push(k->client, MR_NOTICE_CONSUMER_ENDED, &detail);
 }
 
-void notice_keys_unordered(mr_consumer *k) {
-    mr_error detail;
-    if (!k->by_key || k->was_warned)
-        return;
-    k->was_warned = true;
-    error_set(
-        &detail, MR_EUSAGE,
-        "mailbox '%s': with dispatch by key, several threads can do a key's jobs out of order. For that "
-        "order, use a mailbox with ordered-keys",
-        k->mailbox);
-    notice_push(k->client, MR_NOTICE_KEYS_UNORDERED, &detail);
-}
-
 void notice_too_late(const struct settlement *item) {
     const struct run *r = item->run;
     mr_client *c = r->consumer->client;

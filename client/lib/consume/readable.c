@@ -61,7 +61,12 @@ void consumer_set_readable(mr_consumer *k, void (*readable)(void *ctx), void *ct
     consumer_notify(k);
 }
 
-static int next_locked(mr_consumer *k, usec_t deadline, mr_message **message, mr_error *error) {
+static int next_locked(mr_consumer *k, usec_t deadline, struct key_line **job, mr_message **message,
+                       mr_error *error) {
+    if (job && *job) {
+        order_end_job(k, *job);
+        *job = NULL;
+    }
     for (;;) {
         if (k->state == CONSUMER_ENDED)
             return error_set(error, k->end.code, "%s", k->end.text);
@@ -69,14 +74,13 @@ static int next_locked(mr_consumer *k, usec_t deadline, mr_message **message, mr
             return error_set(error, MR_ECANCELLED, "the consumer is closing");
         if (k->stopped)
             return error_set(error, MR_ECANCELLED, "the consumer was stopped");
-        *message = run_pop(k, clock_now());
+        *message = run_pop(k, k->by_key ? job : NULL, clock_now());
         if (*message) {
             k->client->consuming->delivered++;
             k->is_on_loop = !k->readable && turns_are_mine(k->client);
             return MR_OK;
         }
-        if (++k->takers > 1)
-            notice_keys_unordered(k);
+        k->takers++;
         credit_used_up(k);
         surplus_resume(k);
         bool in_time = steady_wait(&k->available, &k->client->lock, deadline);
@@ -87,7 +91,8 @@ static int next_locked(mr_consumer *k, usec_t deadline, mr_message **message, mr
     }
 }
 
-int mr_consumer_next(mr_consumer *k, int64_t timeout_ms, mr_message **message, mr_error *error) {
+int consumer_next(mr_consumer *k, int64_t timeout_ms, struct key_line **job, mr_message **message,
+                  mr_error *error) {
     error_clear(error);
     if (argument_check(message, "message", error) != MR_OK)
         return MR_EINVALID;
@@ -103,11 +108,15 @@ int mr_consumer_next(mr_consumer *k, int64_t timeout_ms, mr_message **message, m
         return code;
     client_lock(c);
     atomic_fetch_add(&k->refs, 1);
-    code = next_locked(k, deadline, message, error);
+    code = next_locked(k, deadline, job, message, error);
     if (k->queue)
         pthread_cond_signal(&k->available);
     consumer_update_fd(k);
     client_unlock(c);
     consumer_drop(k);
     return code;
+}
+
+int mr_consumer_next(mr_consumer *k, int64_t timeout_ms, mr_message **message, mr_error *error) {
+    return consumer_next(k, timeout_ms, NULL, message, error);
 }

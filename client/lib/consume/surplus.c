@@ -80,15 +80,27 @@ void surplus_return(mr_consumer *k, uint32_t keep) {
     client_kick(k->client);
 }
 
+/* A consumer that only fetches has nothing on its way between two fetches. */
+void surplus_stop_arrivals(mr_consumer *k) {
+    if (k->flags & MR_CONSUMER_PASSIVE && !k->credit.limit && !k->fetch_sent)
+        return;
+    k->credit.pause = PAUSE_RESUMING;
+    k->credit.paused_at = clock_now();
+    k->returns.awaits_drain |= !k->returns.drain_sent; /* an overdue drain waits for a leader */
+    consumer_dirty(k);
+    client_kick(k->client);
+}
+
 static void resume_when_due(mr_consumer *k, usec_t now) {
     usec_t limit = k->credit.paused_at + RESUMING_USEC;
-    if (k->returns.awaited && now < limit) {
+    if ((k->returns.awaited || k->returns.awaits_drain) && now < limit) {
         consumer_tick_by(k, limit);
         return;
     }
     k->credit.pause = PAUSE_NONE;
     k->returns.pause_number++;
     k->returns.awaited = 0;
+    k->returns.awaits_drain = false;
 }
 
 void surplus_check(mr_consumer *k, usec_t now) {

@@ -137,9 +137,12 @@ static void receive_slowly(struct fake *f) {
     FAKE_WAIT(f, f->credit < 10);
     if (f->any_order)
         FAKE_WAIT(f, f->settles_count > 0);
+    for (int i = 1; i < (f->any_order ? 2 : 500); i++) {
+        mr_ack(m);
+        mr_message_free(m);
+        m = next(k);
+    }
     mr_message_free(m);
-    for (int i = 1; i < (f->any_order ? 2 : 500); i++)
-        mr_message_free(next(k));
     mr_client_close(client, 30000, NULL);
 }
 
@@ -398,7 +401,7 @@ STORY(consume, messages_that_wait_for_half_of_their_lease_are_released, f->ack_t
     mr_message_free(m);
 }
 
-STORY(consume, the_descriptor_is_readable_while_a_message_or_an_error_waits) {
+STORY(consume, the_descriptor_is_readable_while_a_message_or_an_error_waits, f->any_order = true) {
     mr_consumer *k = open_consumer(client, 100);
     struct pollfd p = {.fd = mr_consumer_fd(k), .events = POLLIN};
     cr_assert(p.fd >= 0 && poll(&p, 1, 0) == 0);

@@ -166,36 +166,3 @@ STORY(doubt, a_loop_that_only_turns_rarely_raises_none, LEASES) {
     bool test_has_stalled = clock_now() - began > (LONG_MS + 400) * USEC_MS;
     cr_expect(is_readable(k, 0) || test_has_stalled);
 }
-
-/* ---- the notice about threads ---- */
-
-static void count_notice(void *count, int kind, const mr_error *detail) {
-    if (kind != MR_NOTICE_KEYS_UNORDERED)
-        return;
-    cr_expect(strstr(detail->text, "ordered-keys"));
-    ++*(int *)count;
-}
-
-static int notices_of_worker(struct fake *f, uint32_t threads) {
-    int count = 0;
-    mr_client *client;
-    mr_consumer *k;
-    mr_client_options notices = {sizeof notices, .servers = f->address, .notice = count_notice,
-                                 .ctx = &count};
-    mr_consumer_options options = {sizeof options, .threads = threads};
-    cr_assert_eq(mr_client_open(&notices, &client, NULL), MR_OK);
-    cr_assert_eq(mr_consumer_open(client, "orders", &options, PATIENCE_MS, &k, NULL), MR_OK);
-    unsigned subscribes = 0;
-    SCRIPT(f, subscribes = f->subscribes);
-    fake_disconnect(f);
-    FAKE_WAIT(f, f->subscribes > subscribes);
-    cr_assert_eq(mr_client_close(client, PATIENCE_MS, NULL), MR_OK);
-    return count;
-}
-
-GATEWAY_STORY(threads, several_get_one_notice_only_with_dispatch_by_key) {
-    cr_expect_eq(notices_of_worker(f, 8), 0);
-    SCRIPT(f, f->by_key = true);
-    cr_expect_eq(notices_of_worker(f, 1), 0);
-    cr_expect_eq(notices_of_worker(f, 8), 1);
-}

@@ -239,6 +239,9 @@ static void on_credit(void *ctx, struct link *link, const void *header, struct b
     const Mr__Credit *m = header;
     cr_assert(m->consumer <= f->consumer);
     f->credit = m->credit;
+    f->fetches += m->fetch > 0;
+    if (m->fetch == FETCH_NOTHING && !f->ignore_fetches)
+        SEND(link, fetched, .consumer = m->consumer);
 }
 
 static void on_unsubscribe(void *ctx, struct link *link, const void *header, struct body *body) {
@@ -450,7 +453,8 @@ static struct body *run_of(const struct fake_delivery *d) {
         char payload[32];
         int n = snprintf(payload, sizeof payload, "m%llu", (unsigned long long)(d->first_offset + i));
         struct batch_field h = {"n", 1, payload, (size_t)n};
-        batch_add(&b, "key", 3, &h, 1, payload, (size_t)n);
+        size_t key_size = d->keys ? d->keys[i] != '-' : 3;
+        batch_add(&b, d->keys ? d->keys + i : "key", key_size, &h, 1, payload, (size_t)n);
     }
     struct body *run = body_copy(b.data + BATCH_HEADER_BYTES, b.size - BATCH_HEADER_BYTES - d->cut);
     batch_builder_free(&b);

@@ -82,7 +82,7 @@ struct fake {
     ProtobufCBinaryData resent;      /* in Settled */
     int ignore_settles;              /* ignores this many Settle frames */
     int request_code, request_times; /* refuses the next requests */
-    bool ignore_requests, ignore_subscribes;
+    bool ignore_requests, ignore_subscribes, ignore_fetches;
     Mr__ClusterStatus *status; /* answer to this request; NULL: an empty one */
     char *addresses[4];        /* in Welcome */
     size_t addresses_count;
@@ -98,7 +98,7 @@ struct fake {
     size_t loads_count;
 
     /* counters */
-    unsigned sessions, lookups, subscribes, unsubscribes, requests, pings, ended_producers;
+    unsigned sessions, lookups, subscribes, unsubscribes, requests, pings, ended_producers, fetches;
     uint32_t welcomed_level; /* in the last Welcome */
     struct link *link;     /* of the newest session; NULL: none */
     struct link *links[8]; /* by number of the session */
@@ -141,6 +141,7 @@ struct fake_delivery {
     uint64_t first_offset;
     uint32_t count;
     uint32_t number;     /* delivery number */
+    const char *keys;    /* a letter for each message, or '-' for no key; NULL: all have "key" */
     uint32_t wrong_crc;  /* added to the correct one */
     uint32_t more_count; /* added to the correct count */
     uint32_t cut;        /* bytes removed from the end */

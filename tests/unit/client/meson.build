@@ -1,7 +1,7 @@
 fake = static_library('fake', 'fake.c', include_directories: root, dependencies: [mailroom, wire, dep_criterion])
 fake = fake.extract_all_objects(recursive: false)
 foreach name : ['publish', 'consume', 'session', 'codes', 'scale', 'worker', 'notices', 'flush', 'borrow', 'arguments', 'sites',
-  'reader', 'refusal', 'order', 'reroute', 'waiting', 'doubt']
+  'reader', 'refusal', 'order', 'reroute', 'waiting', 'doubt', 'keys']
   test('client_' + name,
     executable('client_' + name + '_test', name + '_test.c', objects: fake,
       include_directories: root, dependencies: [mailroom, wire, dep_criterion]),

@@ -153,7 +153,7 @@ STORY(worker, invalid_options_are_refused) {
         cr_assert(mr_consumer_open(client, "orders", &wrong[i], PATIENCE_MS, &k, NULL) == MR_EINVALID);
 }
 
-STORY(worker, freeing_is_a_nack_until_the_consumer_stops) {
+STORY(worker, freeing_is_a_nack_until_the_consumer_stops, ANY_ORDER) {
     mr_consumer *k = OPEN(.credit = 3);
     DELIVER(0, .count = 3);
     mr_message_free(next(k));
