@@ -21,7 +21,7 @@ bool aside_holds_letters(const struct dispatcher *d) {
 }
 
 static void shed_queue(struct queue *q, uint64_t letters) {
-    const uint64_t ready = UINT64_MAX << MESSAGE_STATES | 1 << MESSAGE_READY | 1 << MESSAGE_BLOCKED;
+    const uint64_t ready = UINT64_MAX << MESSAGE_STATES | 1 << MESSAGE_READY;
     const struct range *found;
     uint64_t at = 0;
     for (size_t runs = 0; letters && runs < SHED_RUNS_MAX; runs++) {

@@ -91,6 +91,8 @@
     X(return_overtaken, "exclusive delivery pauses while a message is being returned: the order is lost") \
     X(cancel_overtaken, "a standby waits for the messages of a consumer that has cancelled: the order is lost") \
     X(key_freed_early, "an ordered key is free when its ack is committed: a new leader repeats an earlier message") \
+    X(key_limit_ignored, "a key has at most --key-limit messages under way: it gets more") \
+    X(keys_take_no_turns, "with --key-limit, keys take turns: a flood is served before a later key") \
     X(release_forgotten, "a released message may have been seen: it is delivered as new") \
     X(silent_holder_forgotten, "a holder that does not report may have seen any message: they are delivered as new") \
     /* credit and consumers, at the gateway */ \

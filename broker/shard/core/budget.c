@@ -170,6 +170,10 @@ bool budget_is_half_full(const struct budget *b) {
     return b->limit && budget_node_backlog(b) > b->backlog_limit / 2;
 }
 
+bool budget_is_nearly_full(const struct budget *b) {
+    return b->limit && budget_node_backlog(b) > b->backlog_limit - b->backlog_limit / 4;
+}
+
 bool budget_crowded(const struct shard *s) {
     return journal_unwritten(s->journal) > transit_room(&s->budget);
 }

@@ -105,5 +105,6 @@ uint32_t histories_percent(const struct shard *s); /* of the use at which they a
 bool budget_history_full(const struct hosted_partition *h);
 bool budget_is_ample(const struct budget *b); /* stored messages take little of their memory */
 bool budget_is_half_full(const struct budget *b);
+bool budget_is_nearly_full(const struct budget *b);
 
 #endif

@@ -80,6 +80,7 @@ struct mailbox_pressure state_limit_pressure(const struct partition *p) {
     pressure.state_full = p->state_limit.percent >= 100;
     pressure.memory_full |= pressure.state_full;
     pressure.memory_half_full |= p->state_limit.percent >= 50;
+    pressure.memory_nearly_full |= p->state_limit.percent >= 75;
     pressure.memory_ample &= !pressure.memory_half_full;
     return pressure;
 }

@@ -3,12 +3,9 @@
 
 import json
 import re
-import subprocess
 
 import harness
 from harness import until
-
-LOOK_AHEAD = 65536
 
 
 class Worker:
@@ -98,17 +95,10 @@ class OrderedKeys(harness.Case):
         worker.ack('b2')
         until(lambda: self.do('mailbox peek @.aside').stdout == 'b1\n', 'the message that was set aside')
 
-    def test_explain_says_when_a_hot_key_holds_up_others(self):
-        self.do('mailbox create @ --ordered-keys', f'publish @ --key hot --count {8 * LOOK_AHEAD} hot')
-        self.addCleanup(harness.end, self.cluster.background('consume', self.name, stdout=subprocess.DEVNULL))
-        until(lambda: self.explanation('moving')['verdict'].get('key_holder', {}).get('waiting', 0) > 65000,
-              'a full look-ahead')
-        self.assertIn('nothing is stuck', self.do('explain @').stdout)  # no other key waits
-        self.do('publish @ --key other other')
-        verdict = self.explanation('hot-key')['verdict']
-        self.assertEqual(verdict['level'], 'attention')
-        self.assertRegex(verdict['summary'], r'a hot key holds up other keys.*message 0/\d+ holds up 6553\d ')
-        self.assertNotIn('nothing is stuck', self.do('explain @', check=False).stdout)
+    def test_a_long_line_holds_up_no_other_key(self):
+        self.do('mailbox create @ --ordered-keys', 'publish @ --key hot --count 200000 hot',
+                'publish @ --key other other')
+        self.worker().await_messages('hot', 'other')
 
 
 if __name__ == '__main__':
