@@ -180,6 +180,14 @@ static const struct setting *find_unmet(const struct declarer *d, const struct q
     return redeclare_refusal(&(struct redeclaration){BY_AMQP, &asked, &existing});
 }
 
+/* An update or a policy may have given a promise another value, and the queue's programs must still start. */
+static void follow_promises(const struct queue_mailbox *q, const struct declaration *existing,
+                            struct mailbox_settings *wanted) {
+    const struct settings_request asked = {*wanted, SETTINGS_ALL_ROWS};
+    uint64_t accepted = redeclare_rows(&(struct redeclaration){BY_AMQP, &asked, existing}, REDECLARE_ACCEPT);
+    settings_merge(wanted, &q->settings, settings_fields_of(accepted) & settings_fields_with(ROLE_PROMISE));
+}
+
 /* Returns an argument against loss that the queue's record lacks, or NULL. The settings show neither a
  * dead-letter strategy, nor the overflow of a queue that leaves its limit to a policy, nor whether refused
  * messages become dead letters. */
@@ -251,6 +259,7 @@ bool queue_compare(struct declarer *d, const struct queue_request *r, const mr_r
     const struct setting *unmet = find_unmet(d, r, found->declared, &wanted);
     if (unmet)
         return refuse_difference(d, r, found, queue_argument_name(unmet));
+    follow_promises(q, &existing, &wanted);
     wanted.route = q->settings.route;                                 /* no argument names one */
     queue_keep_switches(&wanted, &q->settings, LATE_ARGUMENT_FIELDS); /* left to queue_follow_switches */
     memset(wanted.owner, r->exclusive ? '0' : 0, sizeof wanted.owner - 1);

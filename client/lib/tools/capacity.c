@@ -81,10 +81,10 @@ static void measure_contents(struct capacity *c, const struct partition_status *
 }
 
 /* With dispatch by key or to one consumer, all messages may be for the consumer with the least credit. With
- * ordered keys, all may have one key. */
+ * ordered keys or a key limit, all may have one key. */
 static double unused_credit(const struct mailbox_settings *s, const struct subscription_status *q) {
     double sum = 0, least = INFINITY;
-    if (q->paused || !q->listed_consumers || s->ordered_keys)
+    if (q->paused || !q->listed_consumers || settings_key_places(s))
         return 0;
     for (size_t i = 0; i < q->listed_consumers; i++) {
         const struct consumer_status *consumer = &q->consumer_list[i];

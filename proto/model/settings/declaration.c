@@ -37,7 +37,8 @@ void declaration_set_arguments(struct declaration *d, struct arguments arguments
     d->typed = true;
     d->arguments = arguments;
     d->said = queue_choices(arguments);
-    d->said.fields &= ~(uint32_t)LATE_ARGUMENT_FIELDS; /* earlier releases must store the same record */
+    /* earlier releases must store the same record */
+    d->said.fields &= ~(LATE_ARGUMENT_FIELDS | settings_fields_with(ROLE_PROMISE));
     declaration_text(arguments, d->text);
 }
 

@@ -13,8 +13,8 @@ enum { DECLARATION_TEXT_BYTES_MAX = 1024, POLICY_NAME_BYTES_MAX = 255 };
 
 /* The settings whose default an update can make a choice even in a record without names. */
 enum {
-    DECLARATION_CHOOSABLE =
-        SETTINGS_OVERFLOW | SETTINGS_ACK_TIMEOUT | SETTINGS_REPLICAS | LATE_ARGUMENT_FIELDS
+    DECLARATION_CHOOSABLE = SETTINGS_OVERFLOW | SETTINGS_ACK_TIMEOUT | SETTINGS_REPLICAS |
+                            LATE_ARGUMENT_FIELDS | SETTINGS_KEY_LIMIT
 };
 
 /* A mailbox has at most one policy of each layer. */

@@ -63,6 +63,9 @@ static struct note note_of(const struct setting *row, const struct mailbox_setti
     case SETTINGS_DISPATCH:
         return note_if(s->dispatch == DISPATCH_KEY && s->partitions > 1 && s->route != ROUTE_KEY,
                        "without route key, a key keeps its order only within each partition", row->update);
+    case SETTINGS_KEY_LIMIT:
+        return note_if(!s->max_deliveries && !s->ordered_keys,
+                       "without max-deliveries, that many poison messages stop their key", 0);
     case SETTINGS_MAX_MESSAGES:
         return note_if(s->limit_ready, "counts only ready messages", 0);
     case SETTINGS_MAX_BYTES:

@@ -94,6 +94,9 @@ FORWARDING_QUEUE = {f'x-{key}': value for key, value in FORWARDING.items()}
 IS_ORDERED = 'mailbox show @', '"ordered_keys": ?true'
 ORDERED = {'x-ordered-keys': True}
 ORDERED_FILE = rabbitmq(queues=[dict(STREAM_ENTRY, arguments=ORDERED)])
+IS_LIMITED = 'mailbox show @', r'"key_limit": ?47\b'
+LIMITED = {'x-key-limit': 47}
+LIMITED_FILE = rabbitmq(queues=[dict(STREAM_ENTRY, arguments=LIMITED)])
 DECLARE_STREAM = amqp091('queue_declare', queue='@', durable=True, arguments=STREAM)
 
 FEATURES = {
@@ -191,6 +194,19 @@ FEATURES = {
     'transient-cli': Row(cli('exchange create @ --type direct --transient'), HAS_EXCHANGE),
     'aside-cli': Row(cli('mailbox set-aside @ --offset 0'), IS_ASIDE, MESSAGE),
     'aside-http': Row(http('POST', '/api/v1/mailboxes/@/set-aside', place='0-0-0'), IS_ASIDE, MESSAGE),
+    'limit-cli': Row(cli('mailbox create @ --key-limit 47'), IS_LIMITED, level=LEVEL),
+    'limit-form': Row(new_by_form(settings={'key-limit': '47'}), IS_LIMITED, level=LEVEL),
+    'limit-apply': Row(apply(mailboxes={'@': {'key-limit': 47}}), IS_LIMITED, level=LEVEL),
+    'limit-restore': Row(restore('mailbox create @ --key-limit 47'), IS_LIMITED, level=LEVEL),
+    'limit-policy-cli': Row(cli('policy set @ ^@$ --key-limit 47'), HAS_POLICY, level=LEVEL),
+    'limit-policy-http': Row(http('PUT', '/api/policies/%2F/@', pattern='^@$', definition={'key-limit': 47}),
+                             HAS_POLICY, level=LEVEL),
+    'x-limit-amqp091': Row(amqp091('queue_declare', queue='@', durable=True, arguments=LIMITED), IS_LIMITED,
+                           level=LEVEL),
+    'x-limit-amqp10': Row(amqp10('PUT', '/queues/@', arguments=LIMITED), IS_LIMITED, level=LEVEL),
+    'x-limit-http': Row(http('PUT', '/api/queues/%2F/@', durable=True, arguments=LIMITED), IS_LIMITED, level=LEVEL),
+    'x-limit-import': Row(apply(**LIMITED_FILE), IS_LIMITED, level=LEVEL),
+    'x-limit-http-import': Row(http('POST', '/api/definitions', **LIMITED_FILE), IS_LIMITED, level=LEVEL),
     'kept.aside': Row(apply(mailboxes=[{'name': '@', 'aside': True}]), HAS_ASIDE_FLAG, level=LEVEL),
     'restored.aside': Row(restore('mailbox create restored', 'mailbox create @'), HAS_ASIDE_FLAG, level=LEVEL),
 }
