@@ -189,7 +189,7 @@ static void read_properties(struct incoming *in, const struct amqp_value *list) 
         }
         if (i == SUBJECT && amqp_is_text(&v))
             in->subject = v;
-        if (i == GROUP_ID && v.size <= MR_KEY_BYTES_MAX) {
+        if (i == GROUP_ID) {
             in->publication.key = v.data;
             in->publication.key_size = v.size;
         } else if (i == REPLY_TO) {

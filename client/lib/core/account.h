@@ -19,4 +19,8 @@ struct proxy_account {
     uint64_t skipped_in;         /* the router's last pass in which one of them had to stay */
 };
 
+/* A proxy's flag for publishing. A message whose key is too long has none, and only a mailbox that depends on
+ * keys refuses it: to an AMQP program, group-id may be an ordinary header. */
+enum { PUBLISH_LONG_KEY = 1 << 20 };
+
 #endif

@@ -20,7 +20,7 @@ int proxy_publish(mr_client *client, struct proxy_account *account, const char *
                   const mr_publication *message, int64_t deadline, mr_published published, void *ctx,
                   bool *stalled, mr_error *error) {
     struct outgoing o;
-    int code = outgoing_read(client, message, MR_TIMEOUT_DEFAULT, 0, &o, error);
+    int code = outgoing_read(client, message, MR_TIMEOUT_DEFAULT, PUBLISH_LONG_KEY, &o, error);
     *stalled = false;
     if (code == MR_OK) {
         o.entry.published = published;
