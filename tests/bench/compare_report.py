@@ -18,7 +18,7 @@ PEERS = 'NATS', 'Redis', 'RabbitMQ'
 BROKERS = 'mailroom', OTHER_BUILD, *PEERS
 LOAD, EQUAL, SLOW_SYNCS = 'Load', 'Equal durability', 'Slow syncs'
 LIBRARY = 'The C library, with TLS'
-KEYS = 'Ordered keys'
+KEYS, KEY_GOALS = 'Ordered keys', 'Goals for keys'
 # The first two compare tail latencies, and the last repeats an everyday workload.
 NOT_SUMMARIZED = 'Stalls', 'Neighbours', 'Repeated declarations'
 COLUMNS = {
@@ -39,6 +39,7 @@ COLUMNS = {
                       'auto-delete': 'auto-delete queue, s', 'reply': 'reply queue, s'},
     'A silent network': {'service': 'until the delivery, s (one run)'},
     'A sick node': {'sick': 'jobs a second (one run)', 'dead': 'beside a dead node', 'share': 'sick / dead'},
+    KEY_GOALS: {'figure': 'measured', 'most': 'goal: at most', 'least': 'goal: at least'},
     'Storage': {'figure': 'one run'},
 }
 COLUMNS['Dispatch'] = COLUMNS[KEYS] = COLUMNS[LIBRARY] = COLUMNS[EQUAL] = COLUMNS[LOAD]

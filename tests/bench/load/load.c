@@ -241,7 +241,8 @@ int main(int count, char **arguments) {
                     FIELD(rejects) || FIELD(nacks) || FIELD(workers) || FIELD(callers) || FIELD(call) ||
                     FIELD(sends_at_once) || FIELD(keys) || FIELD(ordered_keys) || FIELD(by_key) ||
                     FIELD(job_us) || FIELD(credit) || FIELD(written) || FIELD(confirms_every) ||
-                    FIELD(acks_every) || FIELD(single_acks) || FIELD(pipelines) || FIELD(pipelined_acks),
+                    FIELD(acks_every) || FIELD(single_acks) || FIELD(pipelines) || FIELD(pipelined_acks) ||
+                    FIELD(random_keys),
                 arguments[i]);
     require(load.ports[0] && load.size >= 16, "expected ports[0]=PORT and a size of at least 16");
     require(load.consume >= 0 && load.consume <= CONSUMERS_MAX, "expected 0 to 256 consumers");

@@ -33,6 +33,7 @@ extern struct load {
     int workers;                  /* native and NATS: threads of each consumer in a replay */
     int keys;                     /* native: a replay with so many keys, which ends after `milliseconds` */
     int ordered_keys, by_key;     /* with keys: that setting of the mailbox; dispatch by key */
+    int random_keys;              /* with keys: they are drawn, and not published in rotation */
     int job_us, credit;           /* with keys: of each consumer's workers; 0: the default credit */
     int callers, call;            /* instead of messages: so many threads repeat an enum call */
     int sends_at_once;            /* NATS: the option SendAsap */

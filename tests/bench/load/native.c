@@ -93,7 +93,10 @@ void driver_publish(void) {
     for (load_start(); !load_over(); load_await_room()) {
         while (load_next(body)) {
             check(mr_publish_async(client, QUEUE, &m, WAIT_MS, 0, on_receipt, NULL, &error));
-            key = key + 1 < load.keys ? key + 1 : 0;
+            if (load.random_keys)
+                key = (int)(random() % load.keys);
+            else
+                key = key + 1 < load.keys ? key + 1 : 0;
         }
     }
     free(body);
