@@ -78,6 +78,7 @@
     X(lease_not_waited, "a new leader waits until the old one's lease has ended: two consumers have the same message") \
     X(lease_unconfirmed, "a leader delivers only while a majority confirms it: an isolated leader continues to deliver") \
     X(read_outlasts_lease, "a delivery that has waited for a read needs the lease too: a replaced leader sends it") \
+    X(run_outlasts_page, "a page of the cache for reads serves only runs that end within it: the shard crashes") \
     X(fences_ignored, "a replica with a newer promise does not confirm the old leader: an isolated leader continues to deliver") \
     X(fences_not_told, "a replica reports a new promise to all peers at once: a replaced leader continues to deliver") \
     X(fences_not_repeated, "promises are reported again on each new connection: a replaced leader continues to deliver") \

@@ -10,6 +10,7 @@
 #include "base/xalloc.h"
 #include "proto/batch_body.h"
 #include "shard/core/core.h"
+#include "testing/mutation.h"
 
 enum {
     MARK_STEP = 32, /* messages */
@@ -72,7 +73,8 @@ static struct piece *whole_of(struct hosted_partition *h, uint64_t index) {
 
 static struct piece *page_of(struct hosted_partition *h, uint64_t index, uint32_t first, uint32_t count) {
     struct piece *p = pieces_of(h, index);
-    while (p && (first < p->start.position || first + count > p->end))
+    uint32_t end = first + (MUTATED(run_outlasts_page) ? 1 : count);
+    while (p && (first < p->start.position || end > p->end))
         p = p->sibling;
     return p;
 }
