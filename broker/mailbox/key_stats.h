@@ -6,7 +6,7 @@
 #include <stdint.h>
 
 struct key_line_stats {
-    uint64_t offset;       /* of its first waiting message */
+    uint64_t offset;       /* of a waiting message: usually the last */
     uint64_t waiting;      /* 0: there is no such key */
     uint32_t under_way;    /* messages that are delivered, or wait for a retry */
     int64_t stalled_since; /* log time since when all its places wait for retries; 0: they do not */

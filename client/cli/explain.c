@@ -26,6 +26,8 @@ static const char *summary(const mr_explanation *e) {
         return "nothing is stuck, but messages were dropped";
     if (has_finding(e, FINDING_ASIDE))
         return "nothing is stuck, but failed messages wait for a redrive";
+    if (has_finding(e, FINDING_KEY_STALLED))
+        return "a key waits for its retries, and holds up no other";
     return "nothing is stuck";
 }
 

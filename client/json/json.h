@@ -25,7 +25,8 @@ json_t *json_cluster(const mr_cluster_info *cluster);
 json_t *json_sites(const mr_site_info *sites); /* null for NULL */
 json_t *json_promotion(const char *site, const mr_promotion *promotion);
 json_t *json_mailboxes(const mr_mailbox_list *list, const char *vhost); /* NULL: of all virtual hosts */
-json_t *json_mailbox(const mr_mailbox_info *mailbox);
+struct long_keys;
+json_t *json_mailbox(const mr_mailbox_info *mailbox, const struct long_keys *keys);
 json_t *json_readers(const struct partition_status *partition);
 json_t *json_mailbox_stats(const struct mailbox_status *mailbox);
 /* As json_line. It converts one binding at a time, because each takes 1 KiB as a json_t. */

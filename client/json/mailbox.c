@@ -5,7 +5,7 @@
 
 #include "client/json/declared.h"
 #include "client/json/policy.h"
-#include "client/lib/admin/admin.h"
+#include "client/lib/admin/long_keys.h"
 #include "model/settings/setting_notes.h"
 
 static json_t *setting_json(const struct setting *row, const struct mailbox_settings *s) {
@@ -164,7 +164,18 @@ static json_t *partition_json(const struct partition_status *p) {
     return all;
 }
 
-json_t *json_mailbox(const mr_mailbox_info *m) {
+static json_t *keys_json(const struct long_keys *all) {
+    json_t *list = json_array();
+    for (const struct long_key *k = all->keys; k < all->keys + all->count; k++)
+        json_array_append_new(list, json_pack("{s:o?, s:s, s:I, s:I, s:I, s:I, s:b}", "key",
+                                              k->has_text ? json_name(k->text) : NULL, "subscription",
+                                              k->subscription, "partition", (json_int_t)k->partition, "offset",
+                                              (json_int_t)k->offset, "waiting", (json_int_t)k->waiting, "under_way",
+                                              (json_int_t)k->under_way, "stalled", k->stalled_since_us != 0));
+    return list;
+}
+
+json_t *json_mailbox(const mr_mailbox_info *m, const struct long_keys *keys) {
     json_t *partitions = json_array();
     for (size_t i = 0; i < m->partitions_count; i++)
         json_array_append_new(partitions, partition_json(internal_partition(m, i)));
@@ -174,6 +185,7 @@ json_t *json_mailbox(const mr_mailbox_info *m) {
     set_settings(all, &in_force, NULL);
     json_set_origins(all, m->declared);
     json_object_set_new(all, "setting_notes", setting_notes(m->declared, &in_force));
+    json_object_set_new(all, "longest_keys", keys_json(keys));
     return all;
 }
 

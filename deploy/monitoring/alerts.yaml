@@ -297,6 +297,12 @@ groups:
         annotations:
           summary: "Messages of {{ $labels.mailbox }} for {{ $labels.subscription }} keep being postponed, and none is acked"
           action: "Run 'mailroom explain {{ $labels.mailbox }}', and see the log of the workers."
+      - alert: MailroomKeyStalled
+        expr: max without (instance) (mailroom_mailbox_stalled_key_age_seconds) > 600
+        labels: {severity: warning}
+        annotations:
+          summary: "A key of {{ $labels.mailbox }} has only waited for retries for {{ $value | humanizeDuration }}"
+          action: "'mailroom explain {{ $labels.mailbox }}' names it. Find out why its jobs fail."
       - alert: MailroomJobsOutlastLease
         expr: max without (instance) (mailroom_mailbox_overdue_messages) > 0
         for: 1m

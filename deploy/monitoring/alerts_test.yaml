@@ -92,6 +92,21 @@ tests:
               summary: "Retention removed messages of events before a reader got them"
               action: "'mailroom explain events' names the reader. Retain more, or read faster."
 
+  - name: one key stays stalled, while in another mailbox some key is always stalled briefly
+    interval: 30s
+    input_series:
+      - {series: 'mailroom_mailbox_stalled_key_age_seconds{mailbox="hooks",subscription="default"}', values: '0+30x40'}
+      - {series: 'mailroom_mailbox_stalled_key_age_seconds{mailbox="busy",subscription="default"}', values: '2x40'}
+    alert_rule_test:
+      - {eval_time: 9m, alertname: MailroomKeyStalled}
+      - eval_time: 12m
+        alertname: MailroomKeyStalled
+        exp_alerts:
+          - exp_labels: {severity: warning, mailbox: hooks, subscription: default}
+            exp_annotations:
+              summary: "A key of hooks has only waited for retries for 12m 0s"
+              action: "'mailroom explain hooks' names it. Find out why its jobs fail."
+
   - name: a job keeps outlasting its lease
     interval: 30s
     input_series:

@@ -53,7 +53,13 @@ async function aNewMailboxGetsItsSettings(page) {
     await submit(creation, { name: 'ledger', type: ['quorum'], retain: '', 'ordered-keys': ['true'] }, 'Create', 'stops its key for good');
     await submit(creation, {}, 'Create anyway', 'Created.');
     await expectSettings('ledger', { ordered_keys: true, route: 'key' });
-    await follow(page, 'tasks');
+    await submit(creation, { name: 'hooks', 'ordered-keys': [''], 'key-limit': '4' }, 'Create', 'Created.');
+    await expectSettings('hooks', { key_limit: 4, route: 'key' });
+    await mailroom('publish', 'hooks', 'call', '--key', '<b>acme', '--count', '10');
+    await visit(page, { mailbox: 'hooks' });
+    await section(page, 'Longest lines').getByText('<b>acme').waitFor();
+    await section(page, 'Counts').getByText('Runnable').waitFor();
+    await visit(page, { mailbox: 'tasks' });
     await section(page, 'Settings').getByText("the argument '<b>x\\u202e' has no effect").waitFor();
 }
 

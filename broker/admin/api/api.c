@@ -18,7 +18,7 @@
 #include "base/xalloc.h"
 #include "client/json/events.h"
 #include "client/json/json.h"
-#include "client/lib/admin/admin.h"
+#include "client/lib/admin/long_keys.h"
 #include "client/lib/proxy/proxy.h"
 #include "model/settings/settings.h"
 #include "supervisor/child.h"
@@ -100,7 +100,9 @@ static json_t *get_mailbox(struct api *a, struct call *c, mr_error *error) {
     const mr_mailbox_info *info;
     if (mr_mailbox_show(c->client, c->name, API_CALL_MS, &info, error) != MR_OK)
         return NULL;
-    json_t *json = json_mailbox(info);
+    struct long_keys keys;
+    long_keys_find(c->client, info, KEYS_LONGEST, &keys);
+    json_t *json = json_mailbox(info, &keys);
     mr_info_free(info);
     return json;
 }

@@ -55,7 +55,7 @@ struct metered_subscription {
     bool has_totals; /* complete statistics have listed it */
     bool needs_no_consumer;
     int level;
-    int64_t oldest_us;
+    int64_t oldest_us, stalled_since_us;
     uint64_t unsettled, traffic;
     char state[WORD_BYTES], reason[WORD_BYTES];
     struct metered_value values[SUBSCRIPTION_VALUES];
@@ -126,6 +126,7 @@ static void update_subscription(struct metered_subscription *to, const struct ma
     to->needs_no_consumer = needs_no_consumer(verdict);
     to->level = verdict->level;
     to->oldest_us = s->oldest_us;
+    to->stalled_since_us = s->stalled_since_us;
     to->unsettled = s->ready + s->leased + s->delayed + s->dying;
     update_values(to, s, box->partitions, complete && !box->without_leader);
     utf8_copy(to->state, sizeof to->state, verdict->state);
@@ -257,6 +258,8 @@ static struct row row_of(const struct mailbox_metrics *m, const struct metered_m
 static void add_to_sum(struct metered_subscription *sum, const struct metered_subscription *s) {
     for (int k = 0; k < SUBSCRIPTION_VALUES; k++)
         sum->values[k].exported += s->values[k].exported;
+    if (s->stalled_since_us && (!sum->stalled_since_us || s->stalled_since_us < sum->stalled_since_us))
+        sum->stalled_since_us = s->stalled_since_us;
     if (!s->oldest_us || s->needs_no_consumer)
         return;
     if (!sum->oldest_us || s->oldest_us < sum->oldest_us)
@@ -298,8 +301,8 @@ struct line {
     struct text labels;
 };
 
-static uint64_t age(const struct metered_subscription *s, int64_t now_us) {
-    return s->oldest_us && now_us > s->oldest_us ? (uint64_t)(now_us - s->oldest_us) / 1000000 : 0;
+static uint64_t age(int64_t since_us, int64_t now_us) {
+    return since_us && now_us > since_us ? (uint64_t)(now_us - since_us) / 1000000 : 0;
 }
 
 static void add_head(struct text *out, const struct metric *metric) {
@@ -313,6 +316,8 @@ static void add_value(struct text *out, const struct metric *metric, const struc
 static void add_lines(struct text *out, struct line *lines, size_t count, int64_t now_us) {
     static const struct metric oldest = {COUNTER_KIND_GAUGE, PREFIX "oldest_message_age_seconds",
                                          "longest wait of an unsettled message, without back-offs; 0: none"};
+    static const struct metric stalled = {COUNTER_KIND_GAUGE, PREFIX "stalled_key_age_seconds",
+                                          "longest time for which all places of a key have waited for retries"};
     for (int k = 0; k < SUBSCRIPTION_VALUES; k++) {
         const struct metric *metric = &of_subscription[k];
         add_head(out, metric);
@@ -322,7 +327,11 @@ static void add_lines(struct text *out, struct line *lines, size_t count, int64_
     }
     add_head(out, &oldest);
     for (size_t i = 0; i < count; i++)
-        add_value(out, &oldest, &lines[i], age(lines[i].values, now_us));
+        add_value(out, &oldest, &lines[i], age(lines[i].values->oldest_us, now_us));
+    add_head(out, &stalled);
+    for (size_t i = 0; i < count; i++)
+        if (lines[i].values->stalled_since_us)
+            add_value(out, &stalled, &lines[i], age(lines[i].values->stalled_since_us, now_us));
     metrics_head(out, "mailroom_mailbox_state", "gauge", "1, with the state and its level");
     for (size_t i = 0; i < count; i++)
         if (lines[i].values->state[0])

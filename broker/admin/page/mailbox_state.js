@@ -23,7 +23,7 @@ const earliest = times => times.filter(Boolean).sort()[0];
 // ---- why messages are not delivered ----
 
 const isAside = ({ code }) => code === 'aside';
-const warns = finding => finding.code === 'exhausted' || finding.code === 'emptied' || isAside(finding);
+const warns = finding => ['exhausted', 'emptied', 'key-stalled'].includes(finding.code) || isAside(finding);
 
 // On the page of the aside itself, the finding names no other mailbox.
 const ToAside = ({ mailbox, findings }) => findings.some(f => isAside(f) && f.text.includes(`'${mailbox}.aside'`))
@@ -50,7 +50,7 @@ function chartsFor(mailbox, onlyReaders) {
 
 // ---- subscriptions: the sums over the partitions ----
 
-const counters = [['ready', 'Waiting'], ['leased', 'Unacked'], ['delayed', 'Delayed'], ['dying', 'Moving to dead letters'],
+const counters = [['ready', 'Waiting'], ['runnable', 'Runnable'], ['leased', 'Unacked'], ['delayed', 'Delayed'], ['dying', 'Moving to dead letters'],
     ['acked', 'Acknowledged'], ['dead', 'Dead letters'], ['expired', 'Expired'], ['dropped', 'Dropped'], ['purged', 'Purged']];
 const always = new Set(['ready', 'leased', 'acked']);
 
@@ -85,7 +85,17 @@ const consumerColumns = [
     ['Delivered', c => count(c.delivered), 'number'],
 ];
 
-const countersIn = subscriptions => counters.filter(([field]) => always.has(field) || sum(subscriptions, field));
+// Unless keys hold messages back, all waiting ones are runnable.
+const countersIn = subscriptions => counters.filter(([field]) => always.has(field)
+    || sum(subscriptions, field) !== (field === 'runnable' ? sum(subscriptions, 'ready') : 0));
+
+const keyColumns = [
+    ['Key', k => (k.key ? html`<${Name} text=${k.key} />`
+        : html`<span class="quiet">${k.key === '' ? 'none' : `of message ${k.partition}/${k.offset}`}</span>`), 'name'],
+    ['Subscription', k => k.subscription, 'name'],
+    ['Waiting', k => count(k.waiting), 'number'],
+    ['Under way', k => html`${count(k.under_way)} ${k.stalled && html`<span class="state warn">Retrying</span>`}`, 'number'],
+];
 
 const subscriptionColumns = (subscriptions, path, may) => [
     ['Subscription', s => html`${s.name} ${s.paused && html`<span class="state">Paused</span>`}`, 'name'],
@@ -202,6 +212,7 @@ export function State({ feeds: { mailbox: feed, explain, chart, settings }, name
         <div class="stack">
             ${(mailbox?.stream || readersOf(mailbox).length > 0) && list('Readers', readerColumns, readersOf(mailbox), 'No reader is connected.')}
             ${!onlyReaders && list('Subscriptions', subscriptionColumns(subscriptions, feed.path, may), subscriptions, 'There is no subscription.', s => s.name)}
+            ${mailbox?.longest_keys?.length > 0 && list('Longest lines', keyColumns, mailbox.longest_keys)}
             ${subscriptions.length > 0 && list('Consumers', consumerColumns, consumers, 'No consumer is connected.')}
         </div>
         <div class="stack">

@@ -118,6 +118,16 @@ static void hide_consumers(const struct session *s, const char *mailbox, Mr__Par
     }
 }
 
+/* A client asks for a key's text only if it may, because a refusal would be an event. */
+static void mark_readable_keys(const struct session *s, const char *mailbox,
+                               const Mr__SubscriptionShow *show) {
+    bool may_read = show->n_longest_keys && rights_on_subscription(s, MAY_CONSUME, mailbox, show->name, NULL);
+    for (size_t i = 0; i < show->n_longest_keys; i++)
+        show->longest_keys[i]->may_read = may_read;
+    if (show->stalled_key)
+        show->stalled_key->may_read = may_read;
+}
+
 static void reply_show(struct gateway *g, struct partition_query *q, const struct map_mailbox *box) {
     struct session *s = sessions_find(g, q->session);
     size_t bytes = 0;
@@ -144,6 +154,8 @@ static void reply_show(struct gateway *g, struct partition_query *q, const struc
         parts[i].wall = loop_wall(g->loop);
         if (s && !rights_on_mailbox(s, MAY_SEE, box->name, NULL))
             hide_consumers(s, box->name, &parts[i]);
+        for (size_t k = 0; s && k < parts[i].n_subscriptions; k++)
+            mark_readable_keys(s, box->name, parts[i].subscriptions[k]);
         if (show.no_observe && parts[i].shortage && !vhost_contains(parts[i].shortage->prefix, box->name))
             parts[i].shortage = NULL; /* a tenant does not learn the names of the others */
         if (s && response_split(s, &m, &bytes, mr__partition_show__get_packed_size(&parts[i])))

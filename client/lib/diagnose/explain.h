@@ -14,7 +14,7 @@ enum { TEXT_BYTES = VERDICT_TEXT_BYTES };
 /* one subscription, over all partitions */
 struct sum {
     const char *name, *dying_reason;
-    uint64_t ready, leased, delayed, dying, overdue, progress;
+    uint64_t ready, runnable, leased, delayed, dying, overdue, progress;
     int64_t delayed_until;
     uint32_t partition, partitions; /* with messages: the first, and how many */
 };
@@ -70,6 +70,11 @@ const char *aside_obstacle(struct explain *x);
 
 /* Adds a note if a few unsettled messages keep many settled ones stored. */
 void explain_batches(struct explain *x);
+
+/* ---- explain_keys.c ---- */
+
+/* Adds notes about keys that wait for retries, and about those with the longest lines. */
+void explain_keys(struct explain *x);
 
 /* ---- explain_losses.c ---- */
 

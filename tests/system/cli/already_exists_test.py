@@ -14,7 +14,7 @@ SETTINGS = {
     'retry-backoff': ('1s..5m', '0s'), 'dedup-window': ('1h', '0s'), 'dead-letter-on': ('expired', 'none'),
     'dead-letter-exchange': ('x', 'none'), 'dead-letter-key': ('k', 'none'), 'expires': ('1h', '0s'),
     'auto-delete': ('', 'false'), 'stream': ('', 'false'), 'isolate-retries': ('1m', '0s'),
-    'ordered-keys': ('', 'false')}
+    'ordered-keys': ('', 'false'), 'key-limit': ('4', '0')}
 
 
 class AlreadyExists(harness.Case):

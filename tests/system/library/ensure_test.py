@@ -132,6 +132,14 @@ class Ensure(harness.Case):
             self.assertEqual(self.call('ensure', 'ordered', *settings), 'OK')
         self.assertEqual(self.call('read', 'ordered', 'route'), 'OK key')
 
+    def test_a_key_limit_needs_a_mailbox_that_has_one(self):
+        self.do('mailbox create @-plain')
+        self.assertRegex(self.call('ensure', f'{self.name}-plain', 'key-limit', '4'), '^EXISTS .*without key-limit')
+        self.assertEqual(self.call('ensure', self.name, 'key-limit', '4'), 'OK')
+        self.do('mailbox update @ --key-limit 9')
+        self.assertEqual(self.call('ensure', self.name, 'key-limit', '4'), 'OK')
+        self.assertEqual(self.call('read', self.name, 'key-limit'), 'OK 9')
+
     def test_programs_with_different_settings_start_at_once(self):
         programs = [self.cluster.spawn([self.ensures, self.name, str(limit)], env=self.library, stdin=subprocess.PIPE)
                     for limit in range(1, 9)]

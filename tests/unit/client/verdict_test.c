@@ -12,7 +12,6 @@
 #define UNATTENDED .reason = "no-consumer", .ready = 1
 #define LINE       .key_waiting = 4, .key_partition = 2, .key_offset = 17
 #define ORDERED    BUSY("key-blocked"), .wait = "key-blocked", LINE
-#define HOT        BUSY("key-blocked"), .wait = "hot-key", LINE
 #define POISON     .failing = 1, .failing_partition = 2, .failing_returns = 10
 
 static const struct row {
@@ -87,9 +86,7 @@ static const struct row {
      MR_LEVEL_OK,
      {.reason = "key-blocked", .ready = 4, .delayed = 1, .consumer_count = 1, LINE, IDLE(90)},
      .says = "set-aside q --partition 2 --offset 17"},
-    {"hot-key", MR_LEVEL_ATTENTION, {HOT, IDLE(0)}, .says = "a hot key holds up other keys"},
-    {"failing", MR_LEVEL_ATTENTION, {HOT, POISON, .failing_offset = 17}, .says = "holds up other keys"},
-    {"hot-key", MR_LEVEL_ATTENTION, {HOT, IDLE(90)}, .says = "message 2/17"},
+    {"failing", MR_LEVEL_ATTENTION, {ORDERED, POISON, .failing_offset = 17}, .says = "holds up 4 messages"},
 };
 
 static const mr_verdict *verdict_of_row(struct info *info, const struct row *r) {
