@@ -81,8 +81,9 @@ class Ways(harness.Case):
         for name in PROGRAMS:
             WAYS[name](source, name)
             source.cli(f'mailbox update {name} --key-limit 9')
-        for number, node in enumerate((source, *copies_of(self, source))):
-            for name in PROGRAMS:
+        by_file, by_http, by_backup = copies_of(self, source)
+        for number, node in enumerate((source, by_file, by_http, by_backup)):
+            for name in PROGRAMS[node is by_http:]:  # RabbitMQ's format turns the first one into an AMQP queue
                 with self.subTest(name, node=number):
                     WAYS[name](node, name)
                     self.assertEqual(limit_of(node, name), 9)
