@@ -57,6 +57,11 @@ struct history { /* of one message in one subscription */
     usec_t reported_until; /* that leader must not redeliver the message until then, by its clock */
 };
 
+struct turns { /* of one subscription, under the leader of this epoch */
+    uint64_t epoch;
+    uint8_t passed_by[SIM_KEYS][SIM_KEYS]; /* how many jobs of the second key have passed the waiting first one */
+};
+
 struct sequences {         /* of one producer in one partition: offset + 1, by sequence */
     uint64_t *base, *ever; /* ever: including lost messages (losses.c) */
     size_t capacity, ever_capacity;
@@ -127,6 +132,7 @@ struct log {
     bool recreated[SIM_SUBSCRIPTIONS_MAX];
     uint64_t sent_below[SIM_SUBSCRIPTIONS_MAX][UINT8_MAX + 1]; /* by key: highest offset sent, plus 1 */
     uint64_t latest_left[SIM_SUBSCRIPTIONS_MAX][UINT8_MAX + 1]; /* ordered keys: highest offset that left */
+    struct turns turns[SIM_SUBSCRIPTIONS_MAX];
 };
 
 struct checker {
@@ -155,6 +161,7 @@ struct subscription_start *check_subscription_start(struct log *l, const char *n
 
 /* ---- check_keys.c: ordered keys ---- */
 /* A leader passes this message to the network. */
+void check_key_limit(struct process *p, uint64_t partition, int subscription, uint64_t offset);
 void check_key_order(struct process *p, uint64_t partition, int subscription, uint64_t offset);
 
 /* ---- memory.c: durability none ---- */

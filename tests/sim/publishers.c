@@ -53,7 +53,7 @@ static struct batch_builder draw_messages(struct sim *s, const struct publisher 
                               .size = PAYLOAD_HEAD_BYTES + (uint32_t)rng_below(&s->work, room)};
         if (is_uniform)
             stamp.size = s->swarm.payload_bytes;
-        char key[4] = {(char)('a' + rng_below(&s->work, 8))};
+        char key[4] = {(char)('a' + rng_below(&s->work, SIM_KEYS))};
         payload_fill(&stamp, payload);
         struct batch_attributes attributes = jobs_draw_message(s, clients_box(s, p->box), kind);
         CHECK(batch_add_with(&builder, &attributes, key, 1, NULL, 0, payload, stamp.size) == ERR_OK);

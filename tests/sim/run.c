@@ -71,9 +71,9 @@ static void trace_setup(struct sim *s) {
                       (long long)(s->swarm.interval[i] / USEC_MS));
     for (int i = 0; i < s->clients->boxes_count; i++) {
         struct box *b = &s->clients->boxes[i];
-        sim_trace(s, "  %s: %u partitions %u replicas, dispatch %s%s, %s", b->name, b->settings.partitions,
+        sim_trace(s, "  %s: %u partitions %u replicas, dispatch %s%s, key limit %u, %s", b->name, b->settings.partitions,
                   b->settings.replicas, dispatch_name(b->settings.dispatch),
-                  b->settings.ordered_keys ? " with ordered keys" : "",
+                  b->settings.ordered_keys ? " with ordered keys" : "", b->settings.key_limit,
                   durability_name(b->settings.durability));
     }
 }

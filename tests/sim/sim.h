@@ -36,6 +36,7 @@ enum {
     SIM_ASIDE_PARTITIONS = 3 * SIM_MAILBOXES_MAX, /* and for asides */
     SIM_IDS_MAX = SIM_PARTITIONS_MAX + SIM_TENANT_PARTITIONS + SIM_ASIDE_PARTITIONS,
     SIM_SUBSCRIPTIONS_MAX = 3,
+    SIM_KEYS = 8, /* the publishers draw the keys "a", "b" and so on */
     SIM_PUBLISHERS_MAX = 8,
     SIM_CONSUMERS_MAX = 24,
     SIM_NAME_BYTES = 24

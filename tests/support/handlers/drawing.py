@@ -37,6 +37,7 @@ class Plan:
     is_plain: bool = False  # the mailbox is created without any setting
     dispatch: str = 'round-robin'
     ordered_keys: bool = False
+    key_limit: int = 0
     partitions: int = 1
     ack_timeout_s: int = SHORT_TIMEOUT_S
     max_deliveries: int = 0
@@ -79,6 +80,9 @@ def draw_settings(chance, plan):
     plan.backoff_ms = chance.choice([0, 0, 200])
     plan.ttl_ms = chance.choice([0] * 5 + [1500])
     plan.repeats_ids = chance.random() < 0.2
+    dice = random.Random(str(chance.getstate()))  # the other draws of a seed do not depend on this one
+    if not plan.dispatches_in_order:
+        plan.key_limit = dice.choice([0, 1] if plan.ordered_keys else [0, 0, 1, 3])
 
 
 def draw_programs(chance, plan):
@@ -102,7 +106,8 @@ def draw_failures(chance, plan):
 def jobs_at_once(plan, keys):
     workers = 1 if plan.dispatches_in_order else plan.workers
     threads = workers * max(plan.threads, 1)
-    return min(threads, keys) if plan.ordered_keys else threads
+    places = 1 if plan.ordered_keys else plan.key_limit
+    return min(threads, keys * places) if places else threads
 
 
 def special_jobs(chance, plan):

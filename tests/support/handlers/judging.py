@@ -8,6 +8,8 @@
     one publisher's messages arrive in order                    lone_consumer_in_order
     dispatch key and exclusive keep the order                   dispatched_in_order
     ordered keys: one at a time, in order, through retries      keys_in_order
+    a key has at most its limit of jobs under way               key_limit_holds
+    keys take turns                                             keys_take_turns
     one worker at a time                                        one_worker_at_a_time
     a confirmed ack is final                                    confirmed_ack_is_final
     a job may last for the ack timeout; leases are renewed      job_keeps_its_lease
@@ -36,11 +38,12 @@ excuses.py has the jobs that are exempt. Without ordered keys, no order is asked
 partitions. Each rule yields its evidence.
 """
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 from itertools import combinations, pairwise
 
 from .drawing import DEFAULT_BACKOFF_S, NACK_DELAY_S
 from .excuses import first_risk_to_attempts, is_last_copy, is_retry, lost_contact, may_lose_lease, meet
+from .history import NEVER
 
 SHOWN = 3  # pieces of evidence for each rule
 
@@ -114,8 +117,36 @@ def overtaken(groups, is_excused):
 
 
 def keys_in_order(history):
-    if history.plan.ordered_keys:
+    if history.plan.ordered_keys or history.plan.key_limit == 1:
         yield from overtaken(by_key(history), lambda late, early: may_lose_lease(history, late, early.begin))
+
+
+def key_limit_holds(history):
+    limit = history.plan.key_limit
+    for runs in by_key(history) if limit else ():
+        for run in runs:
+            under_way = [other for other in runs if other.begin <= run.begin < other.end and
+                         not may_lose_lease(history, other, run.begin)]
+            if len(under_way) > limit:
+                yield under_way
+
+
+def keys_take_turns(history):
+    """Judged for one worker and one partition. A worker may have fetched a key's limit of jobs before a turn."""
+    plan = history.plan
+    if not plan.key_limit or plan.partitions > 1 or plan.ttl_ms or len(history.workers) > 1:
+        return
+    if any(job.delay_ms for job in plan.jobs) or first_risk_to_attempts(history) < NEVER:
+        return
+    for runs in by_key(history):
+        for done, waiting in pairwise(runs):
+            was_free = all(run.action == 'ack' and run.answered <= done.answered for run in runs
+                           if run.begin < waiting.begin)
+            since = max([done.answered] + [receipt.time for receipt in history.receipts[waiting.job]])
+            passed = Counter(plan.jobs[run.job].key for run in history.runs
+                             if since < run.begin < waiting.asked and not is_retry(history, run))
+            if was_free and max(passed.values(), default=0) > 3 * plan.key_limit + 1:
+                yield f'{passed.most_common(1)} went first', waiting
 
 
 def is_beyond_dispatch(history, late, early):
@@ -136,7 +167,7 @@ def lone_consumer_in_order(history):
         return late.redelivered or late.attempt > 1 or is_beyond_dispatch(history, late, early)
     plan = history.plan
     is_alone = len(history.workers) == 1 and plan.threads <= 1
-    if is_alone and not plan.ordered_keys and not plan.dispatches_in_order:
+    if is_alone and not plan.ordered_keys and not plan.key_limit and not plan.dispatches_in_order:
         yield from overtaken(by_partition(history), is_excused)
 
 
@@ -275,7 +306,7 @@ READER_RULES = [*STORING_RULES, reader_in_order]
 WORKER_RULES = [*STORING_RULES, at_least_once, keys_in_order, dispatched_in_order, lone_consumer_in_order,
                 one_worker_at_a_time, confirmed_ack_is_final, job_keeps_its_lease, lease_is_lower_bound, close_confirms,
                 attempts_count_failures, repetition_is_flagged, retry_waits, not_before_its_time, expiry_reaches_worker,
-                pause_stops_jobs]
+                pause_stops_jobs, key_limit_holds, keys_take_turns]
 
 
 def judge(history):

@@ -33,6 +33,7 @@ def options_of(plan):
         return ''
     optional = {
         '--ordered-keys': plan.ordered_keys,
+        f'--key-limit {plan.key_limit}': plan.key_limit,
         '--dedup-window 1h': plan.repeats_ids,
         f'--retry-backoff {plan.backoff_ms}ms..{2 * plan.backoff_ms}ms': plan.backoff_ms}
     return (f'--dispatch {plan.dispatch} --route key --partitions {plan.partitions} '

@@ -57,6 +57,18 @@ class Rules(harness.Case):
         self.expect('stored_once', FIRST + REST, publisher=stored() + '1.2 stored 2 0 3\n')
         self.expect('stored_in_order stored_once', FIRST + REST, publisher=stored([1, 0, 2]))
 
+    def test_key_limit(self):
+        together = run(0, 2, seconds=1) + run(1, 2.1, seconds=1)
+        self.expect('', together + run(2, 4), key_limit=2, threads=4)
+        self.expect('key_limit_holds', together + run(2, 2.2), key_limit=2, threads=4)
+
+    def test_turns(self):
+        flood = [Job('flood')] * 6
+        plan = dict(jobs=[Job('quiet')] * 2 + flood, publisher=stored(range(8)), key_limit=1)
+        floods = ''.join(run(job, job + 1) for job in range(2, 8))
+        self.expect('', run(0, 2) + run(1, 3.5) + floods, **plan)
+        self.expect('keys_take_turns', run(0, 2) + floods + run(1, 9), **plan)
+
     def test_order(self):
         swapped = run(1, 2) + run(0, 3) + run(2, 4)
         self.expect('lone_consumer_in_order', swapped)
