@@ -5,7 +5,7 @@
 
 #include "client/json/declared.h"
 #include "client/json/policy.h"
-#include "client/lib/admin/long_keys.h"
+#include "client/lib/admin/admin.h"
 #include "model/settings/setting_notes.h"
 
 static json_t *setting_json(const struct setting *row, const struct mailbox_settings *s) {

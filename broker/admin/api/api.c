@@ -18,7 +18,7 @@
 #include "base/xalloc.h"
 #include "client/json/events.h"
 #include "client/json/json.h"
-#include "client/lib/admin/long_keys.h"
+#include "client/lib/admin/admin.h"
 #include "client/lib/proxy/proxy.h"
 #include "model/settings/settings.h"
 #include "supervisor/child.h"

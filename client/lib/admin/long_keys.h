@@ -4,7 +4,8 @@
 #ifndef MAILROOM_CLIENT_LONG_KEYS_H
 #define MAILROOM_CLIENT_LONG_KEYS_H
 
-#include "client/lib/admin/admin.h"
+#include "client/include/mailroom.h"
+#include "model/status/status.h"
 
 enum { KEY_TEXT_BYTES = 256, KEY_LABEL_BYTES = 128 };
 

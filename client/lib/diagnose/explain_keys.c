@@ -5,7 +5,7 @@
 
 #include "base/minmax.h"
 #include "base/now.h"
-#include "client/lib/admin/long_keys.h"
+#include "client/lib/admin/admin.h"
 #include "client/lib/diagnose/explain.h"
 
 static struct sum place_of(const struct long_key *key) {
