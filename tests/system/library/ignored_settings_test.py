@@ -140,8 +140,8 @@ class OneRelease(Ensuring):
     def test_each_option_is_compared(self):
         options = re.findall(r'^  --([a-z-]+) ?(\S*)', self.cluster.cli('help mailbox create').stdout, re.M)
         options = options[options.index(('partitions', 'N')):]
-        for flag in 'stream', 'ordered-keys':  # a mailbox without one of these is an error
-            options.remove((flag, ''))
+        for promise in ('stream', ''), ('ordered-keys', ''), ('key-limit', 'N'):  # a mailbox without one is an error
+            options.remove(promise)
         self.assertIn(('isolate-retries', 'DUR'), options)
         self.ensure('dead-letter chosen')
         for n, (name, placeholder) in enumerate(options):
