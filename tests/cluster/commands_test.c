@@ -23,8 +23,8 @@ STORY(commands, mailboxes_can_be_created_shown_and_deleted) {
                    "ttl_ms max_deliveries dead_letter ack_timeout_ms retain_ms retain_bytes "
                    "priorities retry_min_ms retry_max_ms dedup_window_ms dead_letter_on dead_letter_exchange "
                    "dead_letter_key expires_ms auto_delete owner declared_name limit_ready ttl_zero quorum "
-                   "limit_zero stream isolate_retries_ms ordered_keys aside arguments policy "
-                   "operator_policy origins setting_notes");
+                   "limit_zero stream isolate_retries_ms ordered_keys aside key_limit arguments policy "
+                   "operator_policy origins setting_notes longest_keys");
     output_members(
         "partitions.1",
         "partition leader replicas copies epoch state reason no_reply messages "
