@@ -29,8 +29,6 @@ static inline void shown_subscriptions_move(Mr__SubscriptionShow *const *list, s
             shown_time_move(&list[i]->stalled_key->stalled_since, theirs, own);
         for (size_t k = 0; k < list[i]->n_longest_keys; k++)
             shown_time_move(&list[i]->longest_keys[k]->stalled_since, theirs, own);
-        if (list[i]->stalled_key)
-            shown_time_move(&list[i]->stalled_key->stalled_since, theirs, own);
         for (size_t k = 0; k < list[i]->n_consumers; k++)
             shown_time_move(&list[i]->consumers[k]->holds_since, theirs, own);
     }

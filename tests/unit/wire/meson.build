@@ -27,7 +27,7 @@ test('wire_nng_assumptions',
   executable('wire_nng_assumptions_test', 'nng_assumptions_test.c', nng_cpu_count, nng_shared_port,
     include_directories: root, dependencies: wire),
   suite: 'unit', timeout: 60)
-foreach name : ['alarm', 'requests', 'silence', 'turn_meter']
+foreach name : ['alarm', 'requests', 'shown_times', 'silence', 'turn_meter']
   test('wire_' + name,
     executable('wire_' + name + '_test', name + '_test.c', include_directories: root, dependencies: [wire, dep_criterion]),
     suite: 'unit', timeout: 60)
