@@ -109,6 +109,7 @@ struct lane { /* a publisher's state for one partition */
     struct batch window[WINDOW_MAX];
     int count;
     usec_t retry_at;
+    usec_t pause, paused_until; /* after a refusal as full */
     unsigned pending_publishes; /* publishes without a reply, in this session */
     bool refused;               /* one of them was refused; the following ones must be, too */
 };

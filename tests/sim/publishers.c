@@ -9,12 +9,13 @@
 
 #include "base/body.h"
 #include "base/check.h"
+#include "base/minmax.h"
 #include "base/xalloc.h"
 #include "check.h"
 #include "crashes.h"
 #include "fanouts.h"
 
-enum { RETRY_US_MAX = 60000 };
+enum { RETRY_US_MAX = 60000, FULL_PAUSE_US_MAX = 1000000 };
 
 /* ---- create batches ---- */
 
@@ -87,7 +88,7 @@ static void add_batch(struct sim *s, struct publisher *p, int lane, uint64_t seq
 static void send_lane(struct sim *s, struct publisher *p, int lane) {
     struct lane *l = &p->lanes[lane];
     bool unsent_found = false;
-    if (s->now < l->retry_at || !p->session.open)
+    if (s->now < l->retry_at || s->now < l->paused_until || !p->session.open)
         return;
     for (int i = 0; i < l->count; i++) {
         struct batch *b = &l->window[i];
@@ -194,6 +195,15 @@ void publisher_abandon_batches(struct sim *s, struct publisher *p) {
             reset_lane(s, p, (int)k);
 }
 
+/* After the faults, publishers back off from a full mailbox, as a program would. Otherwise their batches could
+ * fill a narrow path for ever, and make the acks that would free room miss a short ack timeout. */
+static void back_off(struct sim *s, struct lane *l) {
+    if (!s->faults_over || s->now < l->paused_until)
+        return;
+    l->pause = MIN(MAX(2 * l->pause, USEC_MS), FULL_PAUSE_US_MAX);
+    l->paused_until = s->now + l->pause;
+}
+
 static void on_refused(struct sim *s, struct publisher *p, int lane, uint64_t sequence, enum err code,
                        uint64_t last) {
     struct lane *l = &p->lanes[lane];
@@ -224,6 +234,7 @@ static void on_refused(struct sim *s, struct publisher *p, int lane, uint64_t se
     case ERR_FULL:
     case ERR_DISK_FULL:
         sim_count(s, code == ERR_FULL ? RARE_refused_full : RARE_refused_disk_full);
+        back_off(s, l);
         resend_from(l, sequence);
         break;
     case ERR_NO_MEMORY:
@@ -268,6 +279,7 @@ static void on_reply(struct sim *s, struct publisher *p, const struct reply *a) 
         return;
     }
     p->receipted_at = s->now;
+    l->pause = 0;
     s->result.receipted += l->window[i].count;
     if (a->duplicate && l->window[i].epoch < check_log(s, partition)->active_epoch)
         sim_count(s, RARE_duplicates_after_move);
