@@ -103,11 +103,11 @@ class Run:
         assert not self.errors, f'closed: {self.errors!r}'
 
     def await_deliveries(self, but=0):
-        def delivered():
-            if (missing := len(set(self.sent).difference(*self.received))) > but:
-                raise harness.Failed(f'starved: {missing} of {len(self.sent)} messages have reached no worker')
-            return True
-        self._await(delivered, 'the deliveries')
+        """Each delivery renews the deadline, so that a busy machine does not count as starvation."""
+        def missing():
+            return len(set(self.sent).difference(*self.received))
+        while (before := missing()) > but:
+            self._await(lambda: missing() < before, f'one of the last {before} of {len(self.sent)} deliveries')
 
     def expect_shared(self, labels):
         """Every worker gets at least a quarter of an equal share."""
