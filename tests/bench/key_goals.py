@@ -15,6 +15,7 @@ from typing import NamedTuple
 
 import brokers
 import harness
+import turns
 
 PROBES = 20
 PATIENCE_S = 900
@@ -30,6 +31,10 @@ class Figure(NamedTuple):
 
     def is_met(self) -> bool:
         return self.measured <= self.goal if self.bound == 'most' else self.measured >= self.goal
+
+
+def longest_turn(title: str, ms: float) -> Figure:
+    return Figure(f"{title}: the shard's longest turn, ms of CPU", ms, 'most', 25)
 
 
 def read_bytes(node: harness.Node) -> int:
@@ -75,17 +80,23 @@ class KeyGoals:
             self.probe(cluster, log, 'new-first', 1)  # so the leader has looked at the whole backlog
             waits = [ran - sent for sent, ran in self.probe(cluster, log, 'new', PROBES)]
             yield Figure(f'{title}: median wait, ms', 1000 * statistics.median(waits), 'most', 10)
+            yield longest_turn(title, turns.so_far_ms(cluster))
             leader, killed = cluster.leader('q'), time.monotonic()
             leader.kill()
             _, ran = self.probe(cluster, log, 'new-after', 1)[0]
             yield Figure(f'{title}: after `kill -9` of the leader, s', ran - killed, 'most', 1)
+            cluster.cli('mailbox purge q', timeout=PATIENCE_S)
+            self.probe(cluster, log, 'new-last', 1)  # so the leader has swept the keys
+            yield longest_turn(f'{title}, on the other nodes, up to the end of a purge', turns.so_far_ms(cluster))
 
     def rate(self, title: str, words: str, goal: float) -> Iterator[Figure]:
         backlog = max(self.size(math.ceil(200_000 * self.options.seconds)), 20_000)
         words += f' keys=10000 consume=1 workers=8 size=16 window=20000 replay={backlog}'
         with contextlib.ExitStack() as cleanup:
             broker = brokers.Mailroom(3, cleanup)
-            ordered, plain = (self.run_driver(broker, 'native', f'{words} ordered_keys={flag}') for flag in (1, 0))
+            ordered = self.run_driver(broker, 'native', f'{words} ordered_keys=1')
+            yield longest_turn(title, turns.so_far_ms(broker.cluster))
+            plain = self.run_driver(broker, 'native', f'{words} ordered_keys=0')
         if not ordered or not plain:
             raise harness.Failed('a driver failed')
         yield Figure(f'{title}: times the rate of round-robin', ordered['rate'] / plain['rate'], 'least', goal)
@@ -102,6 +113,7 @@ class KeyGoals:
             before = read_bytes(leader)
             self.client(cluster, 'work', 'q', tenants * each)
             read = read_bytes(leader) - before
+            yield longest_turn(title, turns.so_far_ms(cluster))
         yield Figure(f'{title}: kB read for each', read / (tenants * each) / 1000, 'most', 16)
 
     def figures(self, failures: list[str]) -> Iterator[Figure]:
