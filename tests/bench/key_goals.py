@@ -102,9 +102,12 @@ class KeyGoals:
         yield Figure(f'{title}: times the rate of round-robin', ordered['rate'] / plain['rate'], 'least', goal)
 
     def reads(self, title: str, tenants: int) -> Iterator[Figure]:
-        """Each tenant has about one batch. The memory limit, and so the cache, shrinks with their number."""
+        """Each tenant has about one batch. The memory limit, and so the cache, shrinks with their number.
+
+        A node has at most 16 shards by default, and then the smallest caches.
+        """
         each, memory = 250, max(self.size(1024), 128)
-        config = {'shards': None, 'limits': {'memory': f'{memory}MiB', 'segment': None}, 'failure': None,
+        config = {'shards': 16, 'limits': {'memory': f'{memory}MiB', 'segment': None}, 'failure': None,
                   'sandbox': False}  # only root can read the counters of a sandboxed process
         with harness.Cluster(3, config) as cluster:
             cluster.cli('mailbox create q --key-limit 4')

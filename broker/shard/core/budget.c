@@ -311,6 +311,7 @@ void budget_received(struct shard *s, struct peer *p, const Mr__DiskState *m) {
         journal_measure(s->journal);
     }
     p->resources = now;
+    read_cache_trim(s, SIZE_MAX); /* a resting shard must return what it has borrowed from the backlog */
     shares_received(s, p, m);
     if (m && has_recovered(&before, &now))
         full_nodes_wake(s, p);

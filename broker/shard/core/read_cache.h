@@ -8,7 +8,8 @@
  *   - if those batches do not fit, pages: copies of the messages that follow a delivery;
  *   - marks, so that a delivery does not walk through its batch from the start.
  *
- * All of it counts against budget.cache_limit. What is not used for a minute is dropped.
+ * All of it counts against budget.cache_limit, or memory that the backlog does not use. A piece that is not
+ * used for a minute is dropped.
  */
 #ifndef MAILROOM_SHARD_READ_CACHE_H
 #define MAILROOM_SHARD_READ_CACHE_H

@@ -15,13 +15,18 @@ static usec_t now(void *host) {
 }
 
 static const struct shard_calls calls = {.now = now};
-static struct shard shard = {.calls = &calls, .budget = {.limit = GIB, .cache_limit = 8 * MIB}};
+static struct shard shard = {.calls = &calls, .budget = {.limit = GIB, .cache_limit = 8 * MIB, .shards = 8}};
+static size_t cached_max = 8 * MIB;
 static struct partition partition;
 static struct hosted_partition hosted = {
     .shard = &shard, .partition = &partition, .settings.durability = DURABILITY_WRITTEN};
 
 struct body *replica_cached(const struct replica *r, uint64_t index) {
     return NULL;
+}
+
+uint64_t budget_node_backlog(const struct budget *b) {
+    return b->siblings_backlog_bytes;
 }
 
 /* A payload begins with the batch's index and the message's position. */
@@ -61,7 +66,7 @@ static void deliver(uint64_t index, uint32_t first, uint32_t count) {
         batch_place_skip(&place, 1);
     }
     read_cache_sent(&hosted, &run, place);
-    if (!is_right || read_cache_bytes(&shard) > shard.budget.cache_limit)
+    if (!is_right || read_cache_bytes(&shard) > cached_max)
         cr_assert_fail("at message %u: right %d, %zu bytes cached", first, is_right,
                        read_cache_bytes(&shard));
 }
@@ -98,6 +103,17 @@ Test(read_cache, runs_may_pass_the_end_of_a_page) {
 Test(read_cache, pages_shrink_so_that_all_fit) {
     size_t reads = take_turns(300, 1);
     cr_expect_leq(reads, 20, "%zu reads", reads);
+}
+
+Test(read_cache, it_borrows_memory_until_the_backlog_needs_it) {
+    shard.budget.backlog_limit = 256 * MIB;
+    cached_max = 32 * MIB;
+    cr_expect_eq(take_turns(125, 1), 1);
+    for (uint64_t index = 1; index <= 125; index++)
+        deliver(index, 0, 1);
+    shard.budget.siblings_backlog_bytes = 300 * MIB;
+    read_cache_trim(&shard, SIZE_MAX);
+    cr_expect_leq(read_cache_bytes(&shard), shard.budget.cache_limit);
 }
 
 Test(read_cache, any_run_has_its_own_bytes_and_times) {
