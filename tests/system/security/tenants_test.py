@@ -185,7 +185,8 @@ class Knowledge(Tenants):
         super().setUp()
         self.tenants = self.make_tenants()
         self.do('--vhost secrethost subscription create secretqueue sub')
-        neighbour = self.enterContext(self.cluster['n1'].pika(self.user('secretuser'), virtual_host='secrethost'))
+        neighbour = self.enterContext(self.cluster['n1'].pika(self.user('secretuser'), virtual_host='secrethost',
+                                                              heartbeat=0))
         channel = neighbour.channel()
         channel.queue_declare('secretidle', durable=True)
         channel.basic_consume('secretidle', print, consumer_tag='secretconsumer')
