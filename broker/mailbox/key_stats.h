@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* What statistics say about a key. The leader knows only its hash, so a message stands for the key. */
+/* The statistics of one key. The leader knows only its hash, so a message stands for the key. */
 #ifndef MAILROOM_MAILBOX_KEY_STATS_H
 #define MAILROOM_MAILBOX_KEY_STATS_H
 

@@ -56,6 +56,7 @@ bool consume_lend(struct gateway *g, const struct part *part, Mr__Lend *m) {
     m->consumer_id = (ProtobufCBinaryData){CONSUMER_ID_BYTES, part->consumer->key.id};
     m->subscription = (char *)(uintptr_t)group->subscription;
     m->total_credit = part->consumer->credit;
+    m->threads = part->consumer->threads;
     return frame_send_lend(l->link, m, NULL, 0) == ERR_OK;
 }
 

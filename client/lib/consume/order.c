@@ -9,9 +9,12 @@
  *
  * With dispatch by key, the threads of a worker run one callback for each key at a time. The runs of the
  * queue are split by key and stand in lines. A thread takes the oldest message whose key has no callback.
+ * So that one key cannot use up the credit, the cluster keeps some for each thread that has no key. That ends
+ * when the program keeps a job beyond its callback, because it may collect a batch of all its credit.
  */
 #include <stdlib.h>
 
+#include "base/minmax.h"
 #include "base/xalloc.h"
 #include "client/lib/consume/consume_private.h"
 
@@ -134,9 +137,18 @@ void order_end_job(mr_consumer *k, struct key_line *line) {
     line_update(k, line);
 }
 
-bool consumer_is_by_key(mr_consumer *k) {
-    client_lock(k->client);
-    bool by_key = k->by_key;
-    client_unlock(k->client);
-    return by_key;
+/* ---- credit for the other keys ---- */
+
+uint32_t order_threads(const mr_consumer *k) {
+    return k->threads > 1 && !k->lines.keeps_jobs ? k->threads : 0;
+}
+
+void order_note_idle_thread(mr_consumer *k) {
+    uint32_t handed_out = k->held - MIN(k->queued, k->held);
+    if (!k->by_key || !order_threads(k) || handed_out + k->takers <= k->threads)
+        return;
+    k->lines.keeps_jobs = true;
+    k->credit.limits_changed = true;
+    consumer_dirty(k);
+    client_kick(k->client);
 }

@@ -81,6 +81,7 @@ static int next_locked(mr_consumer *k, usec_t deadline, struct key_line **job, m
             return MR_OK;
         }
         k->takers++;
+        order_note_idle_thread(k);
         credit_used_up(k);
         surplus_resume(k);
         bool in_time = steady_wait(&k->available, &k->client->lock, deadline);

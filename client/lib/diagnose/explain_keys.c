@@ -34,12 +34,15 @@ static void explain_lines(struct explain *x, const struct sum *s, const struct l
         if (strcmp(key->subscription, s->name) == 0)
             append(lines, "%s%" PRIu64 " with %s", lines[0] ? ", " : "", key->waiting,
                    long_key_label(key, label));
-    if (lines[0])
-        add_finding(x, "long-keys",
-                    fmt(x, "%s, %" PRIu64 " runnable under the key limit of %u; the longest lines: %s",
-                        messages_text(s->ready, " wait", number), s->runnable, settings_key_places(&settings),
-                        lines),
-                    "", s);
+    if (!lines[0])
+        return;
+    uint32_t limit = settings_key_places(&settings);
+    const char *runnable =
+        limit ? fmt(x, ", %" PRIu64 " runnable under the key limit of %u", s->runnable, limit) : "";
+    add_finding(
+        x, "long-keys",
+        fmt(x, "%s%s; the longest lines: %s", messages_text(s->ready, " wait", number), runnable, lines), "",
+        s);
 }
 
 void explain_keys(struct explain *x) {

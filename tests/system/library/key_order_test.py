@@ -17,8 +17,8 @@ test $((step % 5)) != 2 -o $MAILROOM_ATTEMPT = 2'''
 class KeyOrder(harness.Case):
     shared = dict(count=1)
 
-    def work(self, cluster, job, jobs):
-        return cluster.background(f'consume --jobs {jobs} --exec', job, self.name, program=harness.MAILROOM,
+    def work(self, cluster, job, jobs, options=''):
+        return cluster.background(f'consume {options} --jobs {jobs} --exec', job, self.name, program=harness.MAILROOM,
                                   env={'PLACE': self.name}, stderr=subprocess.DEVNULL)
 
     def lines(self, cluster, count):
@@ -44,12 +44,32 @@ class KeyOrder(harness.Case):
         earlier.LAST.build()
         self.check_order(self.start(count=1, program=earlier.LAST.mailroomd))
 
+    def check_flood(self, mailbox='', consume=''):
+        """A crash would cost each leased job an attempt, so only the one that runs is leased."""
+        self.cluster.cli(f'mailbox create --dispatch key {mailbox}', self.name)
+        self.cluster.cli('publish --key slow --count 3000', self.name, 'x')
+        self.work(self.cluster, 'echo $MAILROOM_KEY >> "$PLACE.log"; test $MAILROOM_KEY != slow || sleep 600', 4,
+                  consume)
+        self.lines(self.cluster, 1)
+        for key in 'abcdef':
+            self.cluster.cli('publish --key', key, self.name, 'x')
+        self.assertCountEqual(self.lines(self.cluster, 7), ['slow', *'abcdef'])
+
+        def leased():
+            partitions = self.cluster.json('mailbox show', self.name)['partitions']
+            return sum(partition['subscriptions'][0]['leased'] for partition in partitions)
+        harness.until(lambda: leased() == 1, 'a single leased job')
+        self.assertRegex(self.cluster.cli('mailbox show', self.name).stdout,
+                         "key 'slow' in 'default': 2999 waiting")
+
     def test_a_slow_key_leaves_the_other_commands_free(self):
-        self.cluster.cli('mailbox create --dispatch key', self.name)
-        self.cluster.cli('publish --key slow --count 50', self.name, 'x')
-        self.cluster.cli('publish --key quick', self.name, 'x')
-        self.work(self.cluster, 'echo $MAILROOM_KEY >> "$PLACE.log"; test $MAILROOM_KEY = quick || sleep 600', 4)
-        self.assertCountEqual(self.lines(self.cluster, 2), ['slow', 'quick'])
+        self.check_flood()
+
+    def test_the_same_with_a_count(self):
+        self.check_flood(consume='--count 100000')
+
+    def test_the_same_with_partitions(self):
+        self.check_flood(mailbox='--partitions 4')
 
 
 if __name__ == '__main__':

@@ -225,6 +225,7 @@ static void on_subscribe(void *ctx, struct link *link, const void *header, struc
     f->connection = m->connection;
     f->consumer = m->consumer;
     f->credit = m->credit;
+    f->threads = m->threads;
     f->subscribed_id = m->mailbox_id;
     for (size_t i = 0; i < m->n_starts && i < FAKE_PARTITIONS_MAX; i++)
         f->starts[i] = *m->starts[i];
@@ -239,6 +240,7 @@ static void on_credit(void *ctx, struct link *link, const void *header, struct b
     const Mr__Credit *m = header;
     cr_assert(m->consumer <= f->consumer);
     f->credit = m->credit;
+    f->threads = m->threads;
     f->fetches += m->fetch > 0;
     if (m->fetch == FETCH_NOTHING && !f->ignore_fetches)
         SEND(link, fetched, .consumer = m->consumer);

@@ -113,7 +113,7 @@ struct fake {
     uint64_t subscribed_id;                      /* likewise: its mailbox */
     Mr__ReaderStart starts[FAKE_PARTITIONS_MAX]; /* likewise */
     uint32_t consumer;
-    uint32_t credit;                      /* of the last Subscribe or Credit */
+    uint32_t credit, threads;             /* of the last Subscribe or Credit */
     uint64_t last[FAKE_PARTITIONS_MAX];   /* last stored sequence */
     uint64_t offset[FAKE_PARTITIONS_MAX]; /* next offset */
     uint64_t stored, duplicates;          /* number of messages */

@@ -147,13 +147,13 @@ STORY(keys, threads_run_one_job_of_a_key_and_pass_it_for_others, BY_KEY) {
     OPEN(.consume = job, .ctx = f, .threads = 8);
     deliver(f, 0, "aaab--b", 0);
     FAKE_WAIT(f, jobs.began == 0x39);
-    FAKE_WAIT(f, f->credit > 8); /* for the keys that are still in the mailbox */
     SCRIPT(f, jobs.may_end = 0x01);
     FAKE_WAIT(f, jobs.began == 0x3b);
     SCRIPT(f, jobs.may_end = 0x09);
     FAKE_WAIT(f, jobs.began == 0x7b);
     SCRIPT(f, jobs.may_end = ~0u);
     FAKE_WAIT(f, seen(f, MR_ACK) == 0x7f);
+    FAKE_WAIT(f, f->threads == 8);
 }
 
 STORY(keys, a_failed_callback_is_followed_by_no_successor, BY_KEY, jobs.fails = 0x01) {
@@ -191,6 +191,7 @@ STORY(keys, a_worker_can_collect_a_batch_of_one_key, BY_KEY) {
     OPEN(.consume = collect, .ctx = f, .threads = 4, .credit = 10);
     deliver(f, 0, "aaaaaaaaaa", 0);
     FAKE_WAIT(f, jobs.began == 10);
+    FAKE_WAIT(f, f->threads == 0); /* or the cluster would keep a part of the credit for other keys */
     for (unsigned i = 0; i < 10; i++) {
         cr_expect_eq(mr_message_offset(jobs.kept[i]), i);
         finish(jobs.kept[i]);

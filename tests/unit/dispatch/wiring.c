@@ -115,7 +115,7 @@ static void on_attach(const struct frame *f) {
         mailbox_still_held(l->box, id, SUBSCRIPTION, f->attach.held, f->attach.count, now(), &l->fx);
         mailbox_hold(l->box, id, SUBSCRIPTION, f->attach.held, f->attach.count, now(), &l->fx);
         mailbox_workload(l->box, id, SUBSCRIPTION, &f->workload, now(), &l->fx);
-        mailbox_total_credit(l->box, id, SUBSCRIPTION, f->attach.total_credit);
+        mailbox_total_credit(l->box, id, SUBSCRIPTION, f->attach.total_credit, 0);
     }
     free(f->attach.held);
 }
@@ -193,7 +193,7 @@ static void on_lend(const struct frame *f) {
     unsigned terms = f->lend.more ? LEND_RETURN : 0;
     if (f->lend.keep)
         terms = LEND_KEEP;
-    mailbox_total_credit(l->box, id, SUBSCRIPTION, f->lend.total_credit);
+    mailbox_total_credit(l->box, id, SUBSCRIPTION, f->lend.total_credit, 0);
     if (net->dispatch == DISPATCH_LEAST_LOADED && net->pool->partitions > 1)
         mailbox_workload(l->box, id, SUBSCRIPTION, &f->workload, now(), &l->fx);
     mailbox_lend_terms(l->box, id, SUBSCRIPTION, terms, now(), &l->fx);

@@ -41,7 +41,7 @@ static void tell(struct world *w, char name, enum health_news news) {
 static void attach_busy(struct world *w, char name) {
     struct consumer_id id = world_consumer(name);
     ATTACH(name, 0);
-    mailbox_total_credit(w->leader, &id, "default", 1);
+    mailbox_total_credit(w->leader, &id, "default", 1, 0);
     world_turn(w);
 }
 
@@ -158,7 +158,7 @@ STORY(hung, a_backlog_waits_only_briefly_for_healthy_credit, WITH(.max_deliverie
     struct consumer_id healthy = world_consumer('B');
     hang(w, 1);
     ATTACH('B', 0);
-    mailbox_total_credit(w->leader, &healthy, "default", 100);
+    mailbox_total_credit(w->leader, &healthy, "default", 100, 0);
     lend(w, 'A', 9);
     world_publish_next(w, 30);
     HOLDS('A', 1);

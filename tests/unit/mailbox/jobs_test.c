@@ -86,7 +86,7 @@ STORY(ttl, zero_reaches_only_a_waiting_consumer, JOBS(.settings = {.ttl_zero = t
     PUBLISH(w, {0});
     cr_expect(eq(u64, world_stats(w).expired, 1));
     world_attach(w, 'A', 0);
-    mailbox_total_credit(w->leader, &a, "default", 1);
+    mailbox_total_credit(w->leader, &a, "default", 1, 0);
     PUBLISH(w, {0}, {0});
     world_wait(w, 20000); /* its gateway lends the credit */
     world_credit(w, 'A', 1);

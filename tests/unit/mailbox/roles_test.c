@@ -135,7 +135,7 @@ STORY(roles, a_higher_priority_is_served_while_it_has_room, JOBS()) {
     struct consumer_id h = world_consumer('H');
     ATTACH('L', 0);
     ATTACH('H', .priority = 5);
-    mailbox_total_credit(w->leader, &h, "default", 1);
+    mailbox_total_credit(w->leader, &h, "default", 1, 0);
     lend(w, 'L', 9, LEND_KEEP);
     world_wait(w, USEC_S);
     PUBLISH(w, {0}, {0});
