@@ -67,5 +67,6 @@ void mailbox_still_held(struct mailbox *m, const struct consumer_id *consumer, c
         }
     }
     ranges_free(&kept);
+    c->queue->awaits_returns = c->queue->counts[MESSAGE_REQUEUEING] > 0;
     dispatch_all(d);
 }

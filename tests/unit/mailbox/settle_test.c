@@ -484,6 +484,18 @@ static void reattach(struct world *w, uint64_t gateway, const struct mailbox_hol
     world_clear_trace(w);
 }
 
+STORY(settle, a_lone_consumer_gets_deliveries_lost_in_transit_before_new_ones, leased(1)) {
+    mailbox_gateway_lost(w->leader, 1, w->now, &w->fx);
+    world_publish(w, 'q', 1, 0, 1);
+    w->manual_commit = true;
+    reattach(w, 2, NULL, 0);
+    world_credit(w, 'A', 2);
+    EXPECT(w, "");
+    world_commit(w, SIZE_MAX);
+    world_turn(w);
+    EXPECT(w, "A gets 0 #1 attempt 1\nA gets 1\n");
+}
+
 STORY(settle, deliveries_lost_in_transit_are_repeated_at_once_as_the_same_attempt, leased(6)) {
     mailbox_gateway_lost(w->leader, 1, w->now, &w->fx);
     const struct mailbox_hold held[] = {{.first_offset = 0, .count = 2, .epoch = 1},
