@@ -1,0 +1,3 @@
+// SPDX-License-Identifier: Apache-2.0
+/* A peek with a filter. */
+#include "shard/core/core.h"
