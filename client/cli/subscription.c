@@ -8,6 +8,17 @@
 
 static const char *const from_names[] = {"new", "first", "offset", "time"};
 
+static bool exists(const struct cli *cli, const char *mailbox, const char *name) {
+    const mr_subscription_list *all;
+    bool is_listed = false;
+    if (mr_subscriptions(cli->client, mailbox, MR_TIMEOUT_DEFAULT, &all, NULL) != MR_OK)
+        return false;
+    for (size_t i = 0; i < all->count; i++)
+        is_listed |= strcmp(all->subscriptions[i]->name, name) == 0;
+    mr_info_free(all);
+    return is_listed;
+}
+
 static int create(struct cli *cli, char **argv) {
     struct from_arg from = {MR_FROM_NEW, 0};
     const struct arg args[] = {
@@ -21,15 +32,18 @@ static int create(struct cli *cli, char **argv) {
     if (from_misleads(&from, warning))
         cli_warn(cli, "--from %s", warning);
     mr_error error;
+    bool replays_nothing = from.from != MR_FROM_NEW && exists(cli, p.items[0], p.items[1]);
     if (mr_subscription_create(cli->client, p.items[0], p.items[1], from.from, from.value, MR_TIMEOUT_DEFAULT,
                                &error) != MR_OK)
         return cli_fail(cli, &error);
+    if (replays_nothing)
+        cli_warn(cli, "the subscription exists already, so nothing is replayed; 'subscription rewind' does that");
     return cli_done(cli, "created", p.items[1]);
 }
 
 /* before: the mailbox with the subscription. */
 static void report_deletion(const struct cli *cli, const mr_mailbox_info *before, const char *name) {
-    uint64_t unsettled = 0;
+    uint64_t unsettled = 0, orphans = 0;
     bool uncounted = false;
     for (size_t i = 0; i < before->partitions_count; i++) {
         const mr_partition_info *p = before->partitions[i];
@@ -37,12 +51,16 @@ static void report_deletion(const struct cli *cli, const mr_mailbox_info *before
         for (size_t k = 0; k < p->subscriptions_count; k++) {
             const mr_subscription_state *s = p->subscriptions[k];
             if (strcmp(s->name, name) == 0)
-                unsettled += s->ready + s->leased + s->delayed + s->dying + p->scheduled;
+                unsettled += s->ready + s->leased + s->delayed + s->dying;
         }
+        orphans += p->subscriptions_count == 1 ? p->scheduled : 0;
     }
     if (unsettled)
         cli_warn(cli, "this removes %" PRIu64 " unsettled message%s of the subscription", unsettled,
                  unsettled == 1 ? "" : "s");
+    if (orphans)
+        cli_warn(cli, "no subscription is left for %" PRIu64 " scheduled message%s: create one before %s due",
+                 orphans, orphans == 1 ? "" : "s", orphans == 1 ? "it is" : "they are");
     if (uncounted)
         cli_warn(cli, "a partition could not count the subscription's messages; they are removed too");
 }

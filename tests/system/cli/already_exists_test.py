@@ -34,6 +34,12 @@ class AlreadyExists(harness.Case):
                               f'(current: {default}, requested: {value or "true"})\n',
                               self.refusal(f'mailbox create @ --{name} {value}'))
 
+    def test_a_subscription_that_exists_replays_nothing(self):
+        self.do('mailbox create @ --retain 1d')
+        self.assertIn('nothing is replayed', self.do('subscription create @ default --from first').stderr)
+        for line in 'subscription create @ old --from first', *['subscription create @ live'] * 2:
+            self.assertEqual(self.do(line).stderr, '')
+
     def test_long_values_leave_room_for_each_other(self):
         create = f'mailbox create {"n" * 128} --dead-letter-exchange x --dead-letter-key '
         self.do(create + 'ä' * 120)

@@ -68,8 +68,10 @@ class CarefulDelete(harness.Case):
             self.assertIn('in use', self.delete('if-unused')[1])
 
     def test_scheduled_messages_of_a_subscription(self):
-        result = self.do('mailbox create @', 'publish @ x y --delay 1h', 'subscription delete @ default')
-        self.assertIn('2 unsettled messages', result.stderr)
+        self.do('mailbox create @', 'subscription create @ audit', 'publish @ now', 'publish @ x y --delay 1h')
+        self.assertRegex(self.do('subscription delete @ audit').stderr, r'^.*removes 1 unsettled message .*\n$')
+        self.assertIn('no subscription is left for 2 scheduled', self.do('subscription delete @ default').stderr)
+        self.assertEqual(self.cluster.json('mailbox show', self.name)['partitions'][0]['scheduled'], 2)
 
 
 if __name__ == '__main__':
