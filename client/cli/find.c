@@ -1,3 +1,0 @@
-// SPDX-License-Identifier: Apache-2.0
-/* mailbox peek with --id or --key. */
-#include "client/cli/cli.h"
