@@ -37,7 +37,7 @@ static int create(struct cli *cli, char **argv) {
                                &error) != MR_OK)
         return cli_fail(cli, &error);
     if (replays_nothing)
-        cli_warn(cli, "the subscription exists already, so nothing is replayed; 'subscription rewind' does that");
+        cli_warn(cli, "the subscription exists already, so nothing is replayed");
     return cli_done(cli, "created", p.items[1]);
 }
 
