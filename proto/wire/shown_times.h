@@ -36,6 +36,8 @@ static inline void shown_subscriptions_move(Mr__SubscriptionShow *const *list, s
 
 static inline void shown_partition_move(Mr__PartitionShow *show, usec_t own) {
     shown_time_move(&show->next_due, show->wall, own);
+    shown_time_move(&show->first_stamp, show->wall, own);
+    shown_time_move(&show->deleted_until, show->wall, own);
     shown_subscriptions_move(show->subscriptions, show->n_subscriptions, show->wall, own);
     show->wall = own;
 }
