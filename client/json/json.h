@@ -43,6 +43,13 @@ json_t *json_deaths(const char *node, const mr_death_list *list);
 json_t *json_message(const mr_message *message);
 json_t *json_peeked(const char *mailbox,
                     const mr_peeked *message); /* as json_message, and body_size, state */
+/* As json_peeked, and "subscriptions": {NAME: {"state","attempts","holder"}}. "holder" may be null. */
+json_t *json_match(const mr_match *match);
+json_t *json_notes(const mr_notes *notes); /* an array of texts; NULL if there are none */
+/* {"scheduled","stored","running"}; unless 0 or empty: "dying", "aside", "dead_letters", "uncertain", "notes" */
+json_t *json_removed(const mr_removed *removed);
+/* {"messages","starts_us","complete"}; unless 0 or empty: "ended", "notes" */
+json_t *json_rewound(const mr_rewound *rewound);
 
 /* Microseconds since 1970 as text; null for 0. */
 json_t *json_time(int64_t us);

@@ -111,3 +111,39 @@ json_t *json_peeked(const char *mailbox, const mr_peeked *m) {
         json_object_set_new(all, "ttl_ms", json_integer(m->ttl_ms));
     return all;
 }
+
+json_t *json_match(const mr_match *match) {
+    json_t *all = json_peeked(match->mailbox, match->message), *states = json_object();
+    for (size_t i = 0; i < match->states_count; i++) {
+        const mr_match_state *s = match->states[i];
+        json_object_set_new(states, s->subscription,
+                            json_pack("{s:s, s:I, s:o?}", "state", s->state, "attempts", (json_int_t)s->attempts,
+                                      "holder", s->holder[0] ? json_name(s->holder) : NULL));
+    }
+    json_object_set_new(all, "subscriptions", states);
+    return all;
+}
+
+json_t *json_notes(const mr_notes *notes) {
+    json_t *all = notes->count ? json_array() : NULL;
+    for (size_t i = 0; i < notes->count; i++)
+        json_array_append_new(all, json_name(notes->texts[i]));
+    return all;
+}
+
+static json_t *unless_zero(uint64_t count) {
+    return count ? json_integer((json_int_t)count) : NULL;
+}
+
+json_t *json_removed(const mr_removed *r) {
+    return json_pack("{s:I, s:I, s:I, s:o*, s:o*, s:o*, s:o*, s:o*}", "scheduled", (json_int_t)r->scheduled, "stored",
+                     (json_int_t)r->stored, "running", (json_int_t)r->running, "dying", unless_zero(r->dying),
+                     "aside", unless_zero(r->aside), "dead_letters", unless_zero(r->dead_letters), "uncertain",
+                     r->uncertain ? json_true() : NULL, "notes", json_notes(r->notes));
+}
+
+json_t *json_rewound(const mr_rewound *r) {
+    return json_pack("{s:I, s:I, s:b, s:o*, s:o*}", "messages", (json_int_t)r->messages, "starts_us",
+                     (json_int_t)r->starts_us, "complete", r->complete, "ended", unless_zero(r->ended), "notes",
+                     json_notes(r->notes));
+}
