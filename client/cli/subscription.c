@@ -3,7 +3,9 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/minmax.h"
 #include "client/cli/cli.h"
+#include "client/lib/tools/tools.h"
 #include "model/status/states.h"
 
 static const char *const from_names[] = {"new", "first", "offset", "time"};
@@ -17,6 +19,13 @@ static bool exists(const struct cli *cli, const char *mailbox, const char *name)
         is_listed |= strcmp(all->subscriptions[i]->name, name) == 0;
     mr_info_free(all);
     return is_listed;
+}
+
+void cli_check_replay(const struct cli *cli, const char *mailbox, struct from_arg from) {
+    enum { CHECK_MS_MAX = 2000 };
+    char text[MR_ERROR_TEXT_BYTES];
+    if (replay_is_incomplete(cli->client, mailbox, from.from, from.value, MIN(cli->timeout_ms, CHECK_MS_MAX), text))
+        cli_warn(cli, "%s", text);
 }
 
 static int create(struct cli *cli, char **argv) {
@@ -37,8 +46,49 @@ static int create(struct cli *cli, char **argv) {
                                &error) != MR_OK)
         return cli_fail(cli, &error);
     if (replays_nothing)
-        cli_warn(cli, "the subscription exists already, so nothing is replayed");
+        cli_warn(cli, "the subscription exists already, so nothing is replayed; see 'mailroom subscription rewind'");
+    else
+        cli_check_replay(cli, p.items[0], from);
     return cli_done(cli, "created", p.items[1]);
+}
+
+static void print_rewound(const mr_rewound *r, bool dry_run) {
+    char time[TIME_TEXT_BYTES];
+    printf("%s %" PRIu64 " message%s%s%s\n", dry_run ? "would replay" : "replaying", r->messages,
+           r->messages == 1 ? "" : "s", r->starts_us ? "; the first was published at " : "",
+           r->starts_us ? time_text(r->starts_us, 3, time) : "");
+    if (r->ended)
+        printf("this %s the previous replay, and leaves out %" PRIu64 " of its messages\n",
+               dry_run ? "would end" : "ends", r->ended);
+}
+
+static int run_rewind(struct cli *cli, char **argv) {
+    struct from_arg from = {0};
+    bool has_from = false, dry_run = false;
+    const struct arg args[] = {{"--from", ARG_CUSTOM, &from, &has_from, FROM_EXPECTED, .parse_custom = from_parse},
+                               {"--dry-run", ARG_FLAG, &dry_run},
+                               {.kind = ARG_END}};
+    struct positionals p;
+    const mr_rewound *rewound;
+    char warning[VALUE_WARNING_BYTES];
+    mr_error error;
+    int code = args_names(cli, args, argv, &p, "MAILBOX NAME");
+    if (code == EXIT_DONE)
+        code = has_from ? cli_client(cli, 0) : args_wrong(cli, "--from", "required, expected " FROM_EXPECTED);
+    if (code != EXIT_DONE)
+        return code;
+    if (from_misleads(&from, warning))
+        cli_warn(cli, "--from %s", warning);
+    if (mr_subscription_rewind(cli->client, p.items[0], p.items[1], from.from, from.value, dry_run ? MR_DRY_RUN : 0,
+                               MR_TIMEOUT_DEFAULT, &rewound, &error) != MR_OK)
+        return cli_fail(cli, &error);
+    if (cli->json)
+        code = json_print(json_rewound(rewound));
+    else
+        print_rewound(rewound, dry_run);
+    cli_notes(cli, rewound->notes);
+    mr_info_free(rewound);
+    return code;
 }
 
 /* before: the mailbox with the subscription. */
@@ -131,6 +181,14 @@ const struct command command_subscription_create = {
     "                2026-01-31T12:00:00Z; a duration: that long ago. An offset or time in the\n"
     "                future means new\n",
     create};
+const struct command command_subscription_rewind = {
+    "subscription rewind", "MAILBOX NAME --from new|first|OFFSET|TIME [--dry-run]",
+    "deliver the retained messages of a subscription again\n"
+    "Needs --retain. Consumers and publishers go on. Jobs that were given up or had expired are replayed\n"
+    "too. A rewind replaces the previous one. 'mailroom mailbox show' has the progress.\n"
+    "  --from WHERE  as for 'subscription create'; a time is that of the publish. new ends a replay\n"
+    "  --dry-run     only count the messages\n",
+    run_rewind};
 const struct command command_subscription_list = {"subscription list", "MAILBOX",
                                                   "list the subscriptions of a mailbox\n", list};
 const struct command command_subscription_delete = {

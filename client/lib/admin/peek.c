@@ -173,6 +173,15 @@ static bool has_messages(const mr_partition_info *p, const char *subscription) {
     return false;
 }
 
+size_t peek_owner(mr_client *c, const char *mailbox, uint8_t out[16]) {
+    client_lock(c);
+    const uint8_t *owner = temporary_owner_id(c, mailbox);
+    if (owner)
+        memcpy(out, owner, 16);
+    client_unlock(c);
+    return owner ? 16 : 0;
+}
+
 static int peek_begin(struct peek *p, const char *mailbox, const char *subscription,
                       const mr_mailbox_info **info, mr_error *error) {
     int code = mr_mailbox_show(p->client, mailbox, p->timeout_ms, info, error);
@@ -182,11 +191,7 @@ static int peek_begin(struct peek *p, const char *mailbox, const char *subscript
     p->what.name = (char *)(uintptr_t)mailbox;
     p->what.subscription = (char *)(uintptr_t)(subscription ? subscription : "default");
     p->end = UINT64_MAX;
-    client_lock(p->client);
-    const uint8_t *owner = temporary_owner_id(p->client, mailbox);
-    if (owner)
-        p->what.owner = (ProtobufCBinaryData){sizeof p->owner, memcpy(p->owner, owner, sizeof p->owner)};
-    client_unlock(p->client);
+    p->what.owner = (ProtobufCBinaryData){peek_owner(p->client, mailbox, p->owner), p->owner};
     return MR_OK;
 }
 

@@ -49,7 +49,7 @@ static int by_name(const void *a, const void *b) {
     return strcmp(**x, **y);
 }
 
-static void peeked_read(struct info *info, const Mr__PeekedMessage *in, mr_peeked *m) {
+void peeked_read(struct info *info, const Mr__PeekedMessage *in, mr_peeked *m) {
     mr_header *headers = info_piece(info, in->n_headers * sizeof *headers);
     for (size_t i = 0; i < in->n_headers; i++) {
         const Mr__PeekedHeader *h = in->headers[i];

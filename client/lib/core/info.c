@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Allocates and frees the results of requests. */
+#include <stdarg.h>
 #include <stddef.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/xalloc.h"
@@ -28,6 +30,15 @@ void *info_piece(struct info *info, size_t size) {
     p->next = info->pieces;
     info->pieces = p;
     return p->bytes;
+}
+
+const char *info_format(struct info *info, const char *format, ...) {
+    char text[INFO_TEXT_BYTES];
+    va_list args;
+    va_start(args, format);
+    vsnprintf(text, sizeof text, format, args);
+    va_end(args);
+    return info_text(info, text);
 }
 
 void *info_list(struct info *info, size_t count, size_t each) {

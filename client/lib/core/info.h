@@ -20,6 +20,9 @@ static inline const char *info_text(struct info *info, const char *text) {
     size_t size = strlen(text) + 1;
     return memcpy(info_piece(info, size), text, size);
 }
+enum { INFO_TEXT_BYTES = 2048 };
+/* The text belongs to `info`, and is cut at that size. */
+const char *info_format(struct info *info, const char *format, ...) __attribute__((format(printf, 2, 3)));
 /* An array of pointers to `count` zeroed structs of `each` bytes. */
 void *info_list(struct info *info, size_t count, size_t each);
 

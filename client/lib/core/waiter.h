@@ -21,7 +21,8 @@ struct waiter {
     void (*free_reply)(mr_message *reply); /* for a reply that the caller has not taken */
     uint8_t *answer;                       /* of a request: the packed Response */
     size_t answer_size;
-    void *ctx; /* of call_async */
+    bool resent; /* an earlier copy of the request may have been applied */
+    void *ctx;   /* of call_async */
 };
 struct waiter *waiter_new(void);
 /* False: not done before the deadline; the caller then only drops its reference. */

@@ -9,12 +9,12 @@
 
 #include "client/lib/diagnose/diagnose.h"
 
-enum { TEXT_BYTES = VERDICT_TEXT_BYTES };
+enum { TEXT_BYTES = INFO_TEXT_BYTES };
 
 /* one subscription, over all partitions */
 struct sum {
     const char *name, *dying_reason;
-    uint64_t ready, runnable, leased, delayed, dying, overdue, progress;
+    uint64_t ready, runnable, leased, delayed, dying, overdue, progress, replaying, replay_size;
     int64_t delayed_until;
     uint32_t partition, partitions; /* with messages: the first, and how many */
 };

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * Jobs that combine requests, publishing and consuming: redrive, restore and recover. Also the cached view of
- * the cluster, with which these jobs and the command line predict what a mailbox can take.
+ * Jobs that combine requests, publishing and consuming: redrive, restore, recover, search and rewind. Also
+ * the cached view of the cluster, with which these jobs and the command line predict what a mailbox can take.
  *
  * Invariants:
  * - Each job keeps its state in a struct of its own, and blocks the caller's thread.
@@ -13,5 +13,9 @@
 #include "client/lib/tools/capacity.h"
 #include "client/lib/tools/recover.h"
 #include "client/lib/tools/view.h"
+
+/* Returns true, and a warning, if a new subscription or reader with this start misses deleted messages. */
+bool replay_is_incomplete(mr_client *client, const char *mailbox, int from, uint64_t value,
+                          int64_t timeout_ms, char text[MR_ERROR_TEXT_BYTES]);
 
 #endif

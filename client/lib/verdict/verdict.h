@@ -30,9 +30,6 @@ mr_verdict verdict_of_partitions(const char *state);
 /* What the state mailbox-full means for a stream. */
 const char *full_stream_text(struct info *info, bool has_scheduled);
 
-enum { VERDICT_TEXT_BYTES = 2048 };
-/* The text belongs to `info`, and is cut at that size. */
-const char *info_format(struct info *info, const char *format, ...) __attribute__((format(printf, 2, 3)));
 /* The arguments of an advised command. names: one or more; options: "", or each with a space before it. A
  * name that begins with a hyphen must follow "--". */
 const char *info_arguments(struct info *info, const char *names, const char *options);
