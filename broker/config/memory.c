@@ -15,7 +15,7 @@ enum {
 
 static size_t kept = SIZE_MAX;
 static unsigned ticks;
-static bool exports_heap;
+static bool exports_heap, trim_is_due;
 
 void memory_keep(size_t bytes) {
     kept = bytes;
@@ -34,10 +34,13 @@ static void export_heap_if_asked(void) {
 }
 
 /* The trim threshold only concerns the end of the heap: one small block there would retain all memory
- * of a peak forever. */
+ * of a peak forever. The look and the trim each visit every free block, so they get separate ticks. */
 void memory_tick(bool over_limit) {
     export_heap_if_asked();
-    if (over_limit || (++ticks % MEMORY_TICKS_A_LOOK == 0 && mallinfo2().fordblks > kept))
+    bool trims = over_limit || trim_is_due;
+    ticks++;
+    trim_is_due = !trims && ticks % MEMORY_TICKS_A_LOOK == MEMORY_TICKS_A_LOOK - 1 && mallinfo2().fordblks > kept;
+    if (trims)
         memory_trim();
 }
 

@@ -19,10 +19,15 @@ static uint64_t fill(struct queue *q, uint64_t at, uint64_t end, enum message_st
         if (!ranges_gap(&s->settled, &at, end, &stop))
             return end;
         struct range r = {.first = at, .end = returned_run(s, at, stop, &history)};
+        bool is_delayed = history.due > log_time(q->dispatcher);
+        if (is_delayed && ledger_by_key(q->dispatcher->ledger)) { /* each retry may add a key */
+            r.end = at + MIN(r.end - at, *runs);
+            *runs -= r.end - at - 1;
+        }
         at = r.end;
         if (history.dead_letter)
             messages_move(q, &r, history.dead_letter == UNROUTED ? MESSAGE_DYING : MESSAGE_ROUTED, NULL);
-        else if (history.due > log_time(q->dispatcher))
+        else if (is_delayed)
             messages_delay(q, &r, 0, history.due); /* an earlier leader's clock may have been ahead */
         else
             messages_move(q, &r, unsettled, NULL);
