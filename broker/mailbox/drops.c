@@ -125,7 +125,7 @@ static void add_unsettled(const struct queue *q, uint64_t first, uint64_t end, s
 
 uint64_t mailbox_volatile_messages(const struct mailbox *m) {
     const struct ledger *l = &m->ledger;
-    return l->schedule.messages + (settings_retain(&l->settings) ? l->stored_messages : l->messages);
+    return schedule_waiting(&l->schedule).messages + (settings_retain(&l->settings) ? l->stored_messages : l->messages);
 }
 
 uint64_t mailbox_began_epoch(const struct mailbox *m, const char *subscription) {
@@ -237,12 +237,13 @@ static void report_noted(struct dispatcher *d) {
     all->capacity = 0;
 }
 
-/* Retention removes only settled messages, and unreadable ones are reported as MAILBOX_LOST. */
+/* Retention and the end of a replay remove only messages that were settled once. Unreadable ones are reported as
+ * MAILBOX_LOST. */
 static void report_removed(struct dispatcher *d, const struct entry *e) {
     static const enum drop_cause causes[] = {
         [DROP_EXPIRED] = DROPPED_EXPIRED, [DROP_OVERFLOW] = DROPPED_OVERFLOW, [DROP_PURGED] = DROPPED_PURGED};
     struct entry_ranges in = entry_ranges(e);
-    if (in.range.kind == DROP_RETENTION || in.range.kind == DROP_LOST)
+    if (in.range.kind == DROP_RETENTION || in.range.kind == DROP_LOST || in.range.kind == DROP_REPLAY_ENDED)
         return;
     struct mailbox_drop drop = {.cause = causes[in.range.kind]};
     while (entry_ranges_next(&in))
@@ -250,7 +251,7 @@ static void report_removed(struct dispatcher *d, const struct entry *e) {
             if (!in.range.subscription || in.range.subscription == d->queues[i]->id)
                 add_unsettled(d->queues[i], in.range.first, in.range.end, &drop);
     if (in.range.kind == DROP_PURGED && !in.range.subscription)
-        drop.messages += d->ledger->schedule.messages;
+        drop.messages += schedule_waiting(&d->ledger->schedule).messages;
     notify(d, &drop);
 }
 
@@ -284,6 +285,9 @@ void drops_report(struct dispatcher *d, const struct entry *e) {
         report_noted(d);
     else if (e->type == ENTRY_DROP)
         report_removed(d, e);
+    else if (e->type == ENTRY_REMOVE) /* without a sample: the message is meant to be forgotten */
+        notify(d, &(struct mailbox_drop){.cause = DROPPED_PURGED,
+                                         .messages = proposal_at(d, d->proposals.committed)->messages});
     else if (e->type == ENTRY_SUBSCRIBE)
         report_unsubscribed(d, e);
     else if (e->type == ENTRY_BATCH)

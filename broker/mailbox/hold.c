@@ -28,6 +28,7 @@ struct hold {
     uint64_t next_subscription;
     uint64_t end;       /* the first offset to leave out */
     struct ranges dead; /* batches; a: the log index; b: with durability none, the place in `bodies` */
+    struct ranges removed; /* offsets, until the seal */
     struct body **bodies;
     size_t bodies_count, bodies_capacity, bodies_bytes;
     struct schedule schedule; /* these two are as of the seal */
@@ -97,6 +98,8 @@ void hold_seal(struct hold *h) {
         schedule_add(&h->schedule, b);
         body_keep(b->body);
     }
+    h->schedule.cancelled = ranges_copy(&l->schedule.cancelled);
+    ranges_add_all(&h->removed, &l->removed);
     h->skew = mailbox_skew(h->mailbox);
     h->end = l->next_offset;
     h->state.sealed = true;
@@ -120,6 +123,7 @@ static void hold_clear(struct hold *h) {
         body_drop(h->bodies[i]);
     schedule_free(&h->schedule);
     ranges_free(&h->dead);
+    ranges_free(&h->removed);
     free(h->subscriptions);
     free(h->bodies);
     *h = (struct hold){.next = h->next, .mailbox = h->mailbox, .backup = h->backup, .state = h->state};
@@ -154,6 +158,9 @@ void holds_keep(void *mailbox, const struct stored_batch *batch) {
             continue;
         ranges_set(&h->dead, batch->base, batch_end(batch),
                    (struct range_value){.a = batch->index, .b = h->bodies_count});
+        const struct range *r = h->state.sealed ? NULL : ranges_from(&m->ledger.removed, batch->base);
+        for (; r && r->first < batch_end(batch); r = ranges_from(&m->ledger.removed, r->end))
+            ranges_add(&h->removed, r->first, r->end);
         if (!body)
             continue;
         xgrow(&h->bodies, &h->bodies_capacity, h->bodies_count + 1, sizeof(struct body *));
@@ -172,7 +179,7 @@ bool holds_need_log(const struct mailbox *m) {
 size_t holds_memory(const struct mailbox *m) {
     size_t sum = 0;
     for (const struct hold *h = m->holds; h; h = h->next)
-        sum += ranges_memory(&h->dead) + h->bodies_bytes;
+        sum += ranges_memory(&h->dead) + ranges_memory(&h->removed) + h->bodies_bytes;
     return sum;
 }
 
@@ -220,6 +227,10 @@ struct mailbox_peeked hold_peek(const struct hold *h, uint64_t from) {
 struct mailbox_peeked hold_peek_scheduled(const struct hold *h, uint64_t index, struct due *from,
                                           struct due until) {
     return schedule_peek(&h->schedule, h->skew, index, from, until);
+}
+
+bool hold_hides(const struct hold *h, bool scheduled, uint64_t number) {
+    return ranges_has(scheduled ? &h->schedule.cancelled : &h->removed, number);
 }
 
 size_t hold_settled_by(const struct hold *h, uint64_t offset, const char *names[MAILBOX_SUBSCRIPTIONS_MAX]) {

@@ -81,6 +81,8 @@ void dead_letters_apply_dying(struct ledger *l, const struct entry *e, struct le
         struct subscription *s = ledger_subscription_by_id(l, in.range.subscription);
         uint64_t end = MIN(in.range.end, l->next_offset), stop, run;
         struct returned history;
+        if (s)
+            removal_settle(l, s, in.range.first, end, changes);
         for (uint64_t at = in.range.first; s && ranges_gap(&s->settled, &at, end, &stop); at = run) {
             run = returned_run(s, at, stop, &history);
             if (!history.dead_letter)

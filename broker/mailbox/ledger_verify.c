@@ -29,7 +29,7 @@ static void verify_live_batch(const struct ledger *l, const struct stored_batch 
 static void verify_batches(const struct ledger *l) {
     const struct batches *all = &l->batches;
     uint64_t dead = 0, merged = 0, messages = 0, bytes = 0, needed_bytes = 0;
-    uint64_t stored_messages = 0, stored_bytes = 0;
+    uint64_t stored_messages = 0, stored_bytes = 0, removed = 0;
     CHECK(all->head + all->gap_size + all->count <= all->capacity);
     CHECK(all->sweeping || (!all->gap && !all->gap_size));
     for (size_t i = 0; i < all->count; i++) {
@@ -45,13 +45,14 @@ static void verify_batches(const struct ledger *l) {
         }
         verify_live_batch(l, b);
         merged += b->merged;
+        removed += ranges_covered(&l->removed, b->base, batch_end(b));
         messages += b->unsettled;
         bytes += batch_counted_bytes(all, b, b->unsettled);
         needed_bytes += b->unsettled ? b->bytes : 0;
         stored_messages += b->count;
         stored_bytes += b->bytes;
     }
-    CHECK(all->dead == dead && all->merged.total == merged);
+    CHECK(all->dead == dead && all->merged.total == merged && l->removed.total == removed);
     CHECK(l->messages == messages && l->bytes == bytes && l->needed_bytes == needed_bytes);
     CHECK(l->stored_messages == stored_messages && l->stored_bytes == stored_bytes);
     CHECK(l->messages == ledger_unsettled(l, 0, l->next_offset));
@@ -133,6 +134,8 @@ static uint64_t verify_subscriptions(const struct ledger *l) {
             if (history.dead_letter && history.dead_letter != UNROUTED)
                 routed += r->end - r->first;
         }
+        for (r = ranges_from(&s->replayed, 0); r; r = ranges_from(&s->replayed, r->end))
+            CHECK(r->end <= l->next_offset && !ranges_covered(&s->settled, r->first, r->end));
         for (r = ranges_from(&s->annotated, 0); r; r = ranges_from(&s->annotated, r->end)) {
             CHECK(r->end == r->first + 1 && r->end <= l->next_offset && !ranges_has(&s->settled, r->first));
             annotated_bytes += annotated_at(s, r->first)->size + ANNOTATED_OVERHEAD_BYTES;

@@ -23,7 +23,9 @@ enum {
     /* Batches whose messages still wait may merge. */
     STORED_MERGED_BACKLOG = 9,
     /* The ids of restored and imported messages are remembered even beyond IDS_OF_LEVEL_9. */
-    STORED_UNLIMITED_IDS = 10
+    STORED_UNLIMITED_IDS = 10,
+    /* Removed and cancelled messages, and replays. */
+    STORED_REPLAYS = 10
 };
 
 enum { IDS_OF_LEVEL_9 = 1000000 };

@@ -24,11 +24,13 @@ static const uint64_t waiting_kinds =
                 1 << MESSAGE_DROPPING);
 
 static bool next_range(struct count *c, const struct queue *q, uint64_t kinds, struct range *r) {
-    const struct range *found = c->steps > 0 ? ranges_find_any(&q->messages, r->end, kinds) : NULL;
-    c->steps -= STEPS_PER_RANGE;
-    if (found)
+    for (const struct range *found; c->steps > 0 && (found = ranges_find_any(&q->messages, r->end, kinds));) {
+        c->steps -= STEPS_PER_RANGE;
         *r = *found;
-    return found;
+        if (!replay_mark(r) || !(waiting_kinds >> state_of(r) & 1)) /* no limit takes a replayed message */
+            return true;
+    }
+    return false;
 }
 
 static bool is_shorter(usec_t after, usec_t before) {
@@ -76,7 +78,7 @@ static uint64_t count_expired(struct count *c, const struct queue *q) {
         if (split < r.end && in == c->after->ttl) /* the oldest that stays */
             in -= log_time(d) - batch_stamp_near(all, batches_of(all, split), split);
     }
-    note_sooner(c, later + d->ledger->schedule.messages, in);
+    note_sooner(c, later + schedule_waiting(&d->ledger->schedule).messages, in);
     return expired;
 }
 
@@ -133,7 +135,7 @@ static uint64_t excess_under(struct count *c, const struct mailbox_settings *s) 
     uint64_t most = 0;
     if (!settings_drop_oldest(s))
         return 0;
-    if (!limits_by_queue(s))
+    if (!limits_by_queue(s) && !ledger_replays(c->d->ledger))
         return excess_of_partition(c, s);
     for (size_t i = 0; i < c->d->queues_count; i++) {
         uint64_t excess = excess_of_queue(c, c->d->queues[i], s);
@@ -199,7 +201,7 @@ static uint64_t count_mortal(struct count *c, const struct queue *q) {
     if (!settings_end_dead_letters(c->before, c->after, DEAD_LETTER_ON_EXPIRED) ||
         (!all_expire && !all->with_ttl))
         return 0;
-    uint64_t mortal = all_expire ? c->d->ledger->schedule.messages : 0;
+    uint64_t mortal = all_expire ? schedule_waiting(&c->d->ledger->schedule).messages : 0;
     for (struct range r = {0}; next_range(c, q, waiting_kinds | 1 << MESSAGE_DELIVERED, &r);)
         for (uint64_t at = r.first, end = r.end; at < r.end && c->steps > 0; at = end, end = r.end) {
             c->steps -= STEPS_PER_RANGE;
@@ -213,13 +215,13 @@ static uint64_t count_mortal(struct count *c, const struct queue *q) {
  * bytes, only an upper bound is at hand. */
 static uint64_t excess_once_ready(const struct dispatcher *d, const struct queue *q,
                                   const struct mailbox_settings *s) {
-    const struct schedule *scheduled = &d->ledger->schedule;
+    struct amount scheduled = schedule_waiting(&d->ledger->schedule);
     if (!settings_drop_oldest(s))
         return 0;
     uint64_t held = q->counts[MESSAGE_DELIVERED] + q->counts[MESSAGE_REQUEUEING] + q->counts[MESSAGE_DELAYED];
-    uint64_t coming = scheduled->messages + (s->limit_ready ? held : 0);
+    uint64_t coming = scheduled.messages + (s->limit_ready ? held : 0);
     struct amount rest = limits_excess(
-        d, s, (struct amount){limits_queue_amount(q).messages + coming, d->ledger->bytes + scheduled->bytes});
+        d, s, (struct amount){limits_queue_amount(q).messages + coming, d->ledger->bytes + scheduled.bytes});
     return rest.bytes ? coming : MIN(coming, rest.messages);
 }
 

@@ -297,3 +297,8 @@ bool ranges_gap(const struct ranges *s, uint64_t *at, uint64_t end, uint64_t *st
 size_t ranges_memory(const struct ranges *s) {
     return (s->count == 1 ? s->chunks[0].capacity : s->count * RANGES_CHUNK_MAX) * sizeof(struct range);
 }
+
+void ranges_add_all(struct ranges *s, const struct ranges *more) {
+    for (const struct range *r = ranges_from(more, 0); r; r = ranges_from(more, r->end))
+        ranges_add(s, r->first, r->end);
+}

@@ -51,6 +51,7 @@ const struct range *ranges_find_any(const struct ranges *s, uint64_t offset, uin
 /* Sets the value of [first, end). Does nothing if the range is empty. */
 void ranges_set(struct ranges *s, uint64_t first, uint64_t end, struct range_value value);
 void ranges_add(struct ranges *s, uint64_t first, uint64_t end); /* with a value of zeros */
+void ranges_add_all(struct ranges *s, const struct ranges *more);
 /* Removes [first, end) from the map. */
 void ranges_clear(struct ranges *s, uint64_t first, uint64_t end);
 /* How many offsets of [first, end) are covered. */

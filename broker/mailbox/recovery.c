@@ -19,6 +19,7 @@ static uint64_t fill(struct queue *q, uint64_t at, uint64_t end, enum message_st
         if (!ranges_gap(&s->settled, &at, end, &stop))
             return end;
         struct range r = {.first = at, .end = returned_run(s, at, stop, &history)};
+        r.end = replay_run(s, at, r.end, &r.value.c);
         bool is_delayed = history.due > log_time(q->dispatcher);
         if (is_delayed && ledger_by_key(q->dispatcher->ledger)) { /* each retry may add a key */
             r.end = at + MIN(r.end - at, *runs);
@@ -52,6 +53,13 @@ void recovery_fill(struct queue *q, uint64_t first, uint64_t end) {
 bool recovering(const struct dispatcher *d) {
     return d->filling || ((d->gateways_count || (d->awaited && !MUTATED(holders_not_awaited))) &&
                           !MUTATED(inherited_at_once));
+}
+
+bool dispatcher_knows_holders(const struct dispatcher *d) {
+    for (size_t i = 0; i < d->queues_count; i++)
+        if (d->queues[i]->counts[MESSAGE_MAYBE_DELIVERED])
+            return false;
+    return !recovering(d);
 }
 
 static void return_some(struct queue *q, size_t *runs) {

@@ -82,15 +82,29 @@ struct rlog_read *rlog_read_new(struct rlog *l, uint64_t from, uint64_t to, memb
 
 typedef enum err locator(const struct journal *j, uint64_t partition, uint64_t index, struct journal_location *out);
 
+static void make_room(struct rlog_read *job, size_t entries) {
+    job->at = xcalloc(entries, sizeof *job->at);
+    job->bodies = xcalloc(entries, sizeof *job->bodies);
+    job->errs = xcalloc(entries, sizeof *job->errs);
+}
+
+static void submit(struct rlog_read *job, usec_t now) {
+    struct rlogs *s = job->log->logs;
+    s->reads++;
+    if (s->read) {
+        s->read(s->host, job);
+        return;
+    }
+    rlog_read_execute(job);
+    rlog_read_done(job, now);
+}
+
 static void start(struct rlog_read *job, locator *locate, usec_t now) {
     struct rlog *l = job->log;
     uint64_t from = job->from, to = job->to;
     size_t room = to - from + 1 < RLOG_FETCH_ENTRIES ? (size_t)(to - from + 1) : RLOG_FETCH_ENTRIES;
     bool may_skip = job->reader || locate == journal_locate_staged;
-    l->logs->reads++;
-    job->at = xcalloc(room, sizeof *job->at);
-    job->bodies = xcalloc(room, sizeof *job->bodies);
-    job->errs = xcalloc(room, sizeof *job->errs);
+    make_room(job, room);
     for (uint64_t index = from, bytes = 0; index < from + room && bytes < RLOG_FETCH_BYTES; index++) {
         enum err err = locate(l->logs->journal, l->id, index, &job->at[job->count]);
         bool between_live_batches = err == ERR_NOT_FOUND && may_skip && job->count;
@@ -100,12 +114,18 @@ static void start(struct rlog_read *job, locator *locate, usec_t now) {
         else if (!between_live_batches)
             break;
     }
-    if (l->logs->read) {
-        l->logs->read(l->logs->host, job);
-        return;
-    }
-    rlog_read_execute(job);
-    rlog_read_done(job, now);
+    submit(job, now);
+}
+
+void rlog_read_list(struct rlog *l, const uint64_t *indexes, size_t count,
+                    void (*done)(struct rlog_read *job, usec_t now), void *ctx, usec_t now) {
+    struct rlog_read *job = rlog_read_new(l, indexes[0], indexes[count - 1], 0, done);
+    job->ctx = ctx;
+    make_room(job, count);
+    while (job->count < count &&
+           journal_locate(l->logs->journal, l->id, indexes[job->count], &job->at[job->count]) == ERR_OK)
+        job->count++;
+    submit(job, now);
 }
 
 void rlog_read(struct rlog *l, uint64_t from, uint64_t to, member_t reader,

@@ -292,6 +292,7 @@ struct rlog_read {
     uint64_t from, to;
     member_t reader; /* as in FETCH */
     void (*done)(struct rlog_read *job, usec_t now);
+    void *ctx;    /* of rlog_read_list */
     size_t count; /* entries that the journal has, from `from` on */
     struct journal_location *at;
     struct body **bodies;
@@ -304,6 +305,9 @@ struct rlog_read {
 /* Read entries and call `done`, unless the log was closed meanwhile. */
 void rlog_read(struct rlog *l, uint64_t from, uint64_t to, member_t reader,
                void (*done)(struct rlog_read *job, usec_t now), usec_t now);
+/* The same for these entries. The job ends before the first one that the journal cannot locate. */
+void rlog_read_list(struct rlog *l, const uint64_t *indexes, size_t count,
+                    void (*done)(struct rlog_read *job, usec_t now), void *ctx, usec_t now);
 /* The same for staged batches (journal/staging.h). */
 void rlog_read_staged(struct rlog *l, uint64_t from, uint64_t to, member_t reader,
                       void (*done)(struct rlog_read *job, usec_t now), usec_t now);

@@ -2,6 +2,9 @@
 #include "wire/frames.h"
 
 #include <assert.h>
+#include <stdlib.h>
+
+#include "base/xalloc.h"
 
 struct frame_row {
     const char *name;
@@ -58,4 +61,14 @@ enum err frame_send_failure(struct link *link, uint64_t request, enum err code, 
 
 void frame_say_why(void *ctx, struct link *link, const struct link_end *end) {
     frame_send_failure(link, 0, end->code, end->text);
+}
+
+void *message_copy(const void *message) {
+    const ProtobufCMessage *m = message;
+    size_t size = protobuf_c_message_get_packed_size(m);
+    uint8_t *packed = xmalloc(size + 1);
+    protobuf_c_message_pack(m, packed);
+    void *copy = protobuf_c_message_unpack(m->descriptor, NULL, size, packed);
+    free(packed);
+    return copy;
 }

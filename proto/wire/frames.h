@@ -77,4 +77,7 @@ FRAME_LIST(X)
 #define SEND(link, name, ...)            frame_send_##name(link, NEW(name, __VA_ARGS__), NULL, 0)
 #define SEND_WITH(body, link, name, ...) frame_send_##name(link, NEW(name, __VA_ARGS__), &(body), 1)
 
+/* Copies any protobuf message; free the copy with mr__..._free_unpacked. NULL: no memory. */
+void *message_copy(const void *message);
+
 #endif

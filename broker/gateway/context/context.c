@@ -61,13 +61,3 @@ void on_ping(void *ctx, struct link *link, const void *header, struct body *body
     pong.sent_at = m->sent_at;
     frame_send_pong(link, &pong, NULL, 0);
 }
-
-void *message_copy(const void *message) {
-    const ProtobufCMessage *m = message;
-    size_t size = protobuf_c_message_get_packed_size(m);
-    uint8_t *packed = xmalloc(size + 1);
-    protobuf_c_message_pack(m, packed);
-    void *copy = protobuf_c_message_unpack(m->descriptor, NULL, size, packed);
-    free(packed);
-    return copy;
-}

@@ -127,7 +127,4 @@ bool site_uses_node(const struct gateway *g, const char *node);
 
 /* Replies to a Ping on any link. */
 void on_ping(void *ctx, struct link *link, const void *header, struct body *body);
-/* Copies any protobuf message; free the copy with mr__..._free_unpacked. NULL: no memory. */
-void *message_copy(const void *message);
-
 #endif

@@ -4,7 +4,7 @@ shard_core_plain_sources = files(
   'drop_events.c', 'drop_sample.c', 'losses.c',
   'core.c', 'notices.c', 'own_reads.c', 'backups.c', 'budget.c', 'clocks.c', 'price.c', 'progress.c', 'rollback_check.c', 'from_controllers.c',
   'saving.c', 'seals.c', 'deliver.c', 'crashes.c', 'dead_letters.c', 'intake.c', 'leases.c', 'leaving.c', 'limit_events.c', 'sweep.c', 'load.c', 'behind.c', 'stored.c', 'show.c', 'slow_disk.c', 'peek.c', 'replay.c',
-  'near_bounds.c', 'state_limit.c', 'unbound.c', 'read_cache.c')
+  'near_bounds.c', 'state_limit.c', 'unbound.c', 'read_cache.c', 'purges.c', 'search.c')
 # These files use testing/fault.h, so only they are compiled again when the tests are added to a build.
 shard_core_fault_sources = files('partition.c', 'from_gateways.c', 'from_peers.c')
 shard_core_sources = shard_core_plain_sources + shard_core_fault_sources

@@ -1,0 +1,85 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * Replayed messages were settled, and are unsettled again: for a rewind, or for a new subscription. They take
+ * the same way as all others, and keep their batches. Their mark spares them the limits and the time to live.
+ */
+#include "base/minmax.h"
+#include "mailbox/ledger.h"
+
+uint64_t replay_run(const struct subscription *s, uint64_t offset, uint64_t end, uint64_t *mark) {
+    const struct range *r = s->replayed.total ? ranges_from(&s->replayed, offset) : NULL;
+    bool is_replayed = r && r->first <= offset;
+    *mark = is_replayed ? r->value.a : REPLAY_NONE;
+    if (!r)
+        return end;
+    return MIN(end, is_replayed ? r->end : r->first);
+}
+
+bool ledger_replays(const struct ledger *l) {
+    for (size_t i = 0; i < l->subscriptions_count; i++)
+        if (l->subscriptions[i]->replayed.total)
+            return true;
+    return false;
+}
+
+struct ranges replay_candidates(const struct ledger *l, const struct subscription *s, uint64_t first) {
+    struct ranges out = {0};
+    first = MAX(first, l->release_below);
+    const struct stored_batch *b = settings_retain(&l->settings) ? batches_from(&l->batches, first) : NULL;
+    while (b) {
+        uint64_t from = MAX(first, b->base), end = b->base;
+        for (; b && b->base == end; b = batches_next(&l->batches, b))
+            end = batch_end(b);
+        ranges_add(&out, from, end);
+    }
+    for (uint64_t at = first, stop; ranges_gap(&s->settled, &at, l->next_offset, &stop); at = stop)
+        ranges_clear(&out, at, stop);
+    for (const struct range *r = ranges_from(&l->removed, first); r; r = ranges_from(&l->removed, r->end))
+        ranges_clear(&out, r->first, r->end);
+    return out;
+}
+
+/* The new delivery number keeps a late ack of an earlier delivery from settling the replayed one. */
+static void unsettle(struct ledger *l, struct subscription *s, uint64_t first, uint64_t end, int64_t stamp) {
+    if (first < s->start) {
+        s->absent += s->start - first;
+        s->start = first;
+    }
+    s->replays += end - first;
+    ranges_clear(&s->settled, first, end);
+    ranges_set(&s->replayed, first, end, (struct range_value){.a = REPLAY_REWOUND + (uint64_t)s->top_number});
+    returned_set(s, first, end, (struct returned){.number = s->top_number + 1, .due = stamp, .seen = true});
+    struct stored_batch *b = batches_from(&l->batches, first);
+    for (; b && b->base < end; b = batches_next(&l->batches, b)) {
+        bool is_whole = first <= b->base && batch_end(b) <= end;
+        batch_set_unsettled(l, b, (uint32_t)(is_whole ? b->count : ledger_unsettled(l, b->base, batch_end(b))));
+    }
+}
+
+void replay_apply_rewind(struct ledger *l, const struct entry *e, struct ledger_changes *changes) {
+    struct entry_rewind in = entry_read_rewind(e);
+    struct subscription *s = ledger_subscription_by_id(l, in.subscription);
+    if (!s)
+        return;
+    s->rewind_id = in.id;
+    s->rewind_size = in.size;
+    l->last_stamp = MAX(l->last_stamp, in.stamp);
+    struct ranges all = replay_candidates(l, s, in.first);
+    for (const struct range *r = ranges_from(&all, 0); r; r = ranges_from(&all, r->end)) {
+        unsettle(l, s, r->first, r->end, in.stamp);
+        ledger_change(changes,
+                      (struct ledger_change){
+                          .type = LEDGER_REWOUND, .subscription = s->id, .first = r->first, .end = r->end});
+    }
+    ranges_free(&all);
+}
+
+/* Older checkpoints lack these values, so all replicas have to start from the same guess. */
+void replay_forget_past(struct ledger *l) {
+    const struct stored_batch *b = batches_from(&l->batches, l->release_below);
+    l->deleted_until = 0;
+    if (l->stored_messages < l->next_offset)
+        l->deleted_until = b ? MAX(batch_stamp_near(&l->batches, b, b->base) - 1, 0) : l->last_stamp;
+    for (size_t i = 0; i < l->subscriptions_count; i++)
+        l->subscriptions[i]->top_number = 0;
+}
