@@ -39,7 +39,8 @@ void memory_tick(bool over_limit) {
     export_heap_if_asked();
     bool trims = over_limit || trim_is_due;
     ticks++;
-    trim_is_due = !trims && ticks % MEMORY_TICKS_A_LOOK == MEMORY_TICKS_A_LOOK - 1 && mallinfo2().fordblks > kept;
+    trim_is_due =
+        !trims && ticks % MEMORY_TICKS_A_LOOK == MEMORY_TICKS_A_LOOK - 1 && mallinfo2().fordblks > kept;
     if (trims)
         memory_trim();
 }

@@ -125,7 +125,8 @@ static void add_unsettled(const struct queue *q, uint64_t first, uint64_t end, s
 
 uint64_t mailbox_volatile_messages(const struct mailbox *m) {
     const struct ledger *l = &m->ledger;
-    return schedule_waiting(&l->schedule).messages + (settings_retain(&l->settings) ? l->stored_messages : l->messages);
+    return schedule_waiting(&l->schedule).messages +
+           (settings_retain(&l->settings) ? l->stored_messages : l->messages);
 }
 
 uint64_t mailbox_began_epoch(const struct mailbox *m, const char *subscription) {
@@ -237,8 +238,8 @@ static void report_noted(struct dispatcher *d) {
     all->capacity = 0;
 }
 
-/* Retention and the end of a replay remove only messages that were settled once. Unreadable ones are reported as
- * MAILBOX_LOST. */
+/* Retention and the end of a replay remove only messages that were settled once. Unreadable ones are reported
+ * as MAILBOX_LOST. */
 static void report_removed(struct dispatcher *d, const struct entry *e) {
     static const enum drop_cause causes[] = {
         [DROP_EXPIRED] = DROPPED_EXPIRED, [DROP_OVERFLOW] = DROPPED_OVERFLOW, [DROP_PURGED] = DROPPED_PURGED};

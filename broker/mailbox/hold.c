@@ -26,8 +26,8 @@ struct hold {
     uint64_t deleted;       /* messages, before the hold began */
     uint64_t next_offset;   /* these two are as of the beginning */
     uint64_t next_subscription;
-    uint64_t end;       /* the first offset to leave out */
-    struct ranges dead; /* batches; a: the log index; b: with durability none, the place in `bodies` */
+    uint64_t end;          /* the first offset to leave out */
+    struct ranges dead;    /* batches; a: the log index; b: with durability none, the place in `bodies` */
     struct ranges removed; /* offsets, until the seal */
     struct body **bodies;
     size_t bodies_count, bodies_capacity, bodies_bytes;

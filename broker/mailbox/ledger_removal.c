@@ -7,7 +7,8 @@
 
 void removal_settle(struct ledger *l, struct subscription *s, uint64_t first, uint64_t end,
                     struct ledger_changes *changes) {
-    for (const struct range *r; l->removed.total && (r = ranges_from(&l->removed, first)) && r->first < end;) {
+    for (const struct range *r;
+         l->removed.total && (r = ranges_from(&l->removed, first)) && r->first < end;) {
         struct returned history;
         uint64_t at = MAX(first, r->first);
         first = returned_run(s, at, MIN(end, r->end), &history);

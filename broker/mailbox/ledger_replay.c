@@ -52,7 +52,8 @@ static void unsettle(struct ledger *l, struct subscription *s, uint64_t first, u
     struct stored_batch *b = batches_from(&l->batches, first);
     for (; b && b->base < end; b = batches_next(&l->batches, b)) {
         bool is_whole = first <= b->base && batch_end(b) <= end;
-        batch_set_unsettled(l, b, (uint32_t)(is_whole ? b->count : ledger_unsettled(l, b->base, batch_end(b))));
+        batch_set_unsettled(l, b,
+                            (uint32_t)(is_whole ? b->count : ledger_unsettled(l, b->base, batch_end(b))));
     }
 }
 

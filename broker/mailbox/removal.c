@@ -12,7 +12,8 @@ enum { CANCELS_MAX = 4096 /* in one entry */ };
 struct mailbox_peeked mailbox_search(const struct mailbox *m, bool scheduled, uint64_t from) {
     const struct batches *all = &m->ledger.batches;
     if (scheduled)
-        return mailbox_peek_scheduled(m, from, &(struct due){INT64_MIN, 0}, (struct due){INT64_MAX, UINT64_MAX});
+        return mailbox_peek_scheduled(m, from, &(struct due){INT64_MIN, 0},
+                                      (struct due){INT64_MAX, UINT64_MAX});
     const struct stored_batch *b = batches_from(all, from);
     if (!b)
         return (struct mailbox_peeked){0};
@@ -62,7 +63,8 @@ bool mailbox_whereabouts(const struct mailbox *m, size_t i, uint64_t offset, str
 /* ---- removing ---- */
 
 /* entry NULL: only counts. */
-static void remove_stored(struct dispatcher *d, struct match match, struct encoder *entry, struct removed *out) {
+static void remove_stored(struct dispatcher *d, struct match match, struct encoder *entry,
+                          struct removed *out) {
     uint64_t offset = match.at.number;
     bool is_running = false, is_dying = false;
     for (size_t i = 0; i < d->queues_count; i++) {
@@ -134,7 +136,8 @@ enum err mailbox_cancel(struct mailbox *m, struct batch_string id, struct remove
     if (!index)
         return ERR_BUSY;
     size_t taken = 0;
-    for (uint64_t number; taken < CANCELS_MAX && (number = (uint64_t)ids_take(&index->numbers, hash)); taken++)
+    for (uint64_t number; taken < CANCELS_MAX && (number = (uint64_t)ids_take(&index->numbers, hash));
+         taken++)
         out->messages += !ranges_has(&index->gone, number) && scheduler_cancel(d, number, &entry);
     out->is_partial = taken == CANCELS_MAX;
     propose_removal(d, &entry, out->messages ? id : (struct batch_string){0}, 0);

@@ -1,14 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * Finding and removing single messages, on the leader. The host reads the batches and compares their messages. It
- * collects the matches of a page, and removes them within the same turn.
+ * Finding and removing single messages, on the leader. The host reads the batches and compares their
+ * messages. It collects the matches of a page, and removes them within the same turn.
  */
 #ifndef MAILROOM_MAILBOX_REMOVAL_H
 #define MAILROOM_MAILBOX_REMOVAL_H
 
 #include "mailbox/mailbox.h"
 
-/* The next batch: a stored one from this offset on, or a scheduled one from this log index on. Count 0: none. */
+/* The next batch: a stored one from this offset on, or a scheduled one from this log index on. Count 0: none.
+ */
 struct mailbox_peeked mailbox_search(const struct mailbox *m, bool scheduled, uint64_t from);
 /* Whether the message with this offset, or the scheduled one with this number, has been removed. */
 bool mailbox_hides(const struct mailbox *m, bool scheduled, uint64_t number);
@@ -37,7 +38,8 @@ struct removal {
     struct batch_string id; /* not empty: the dedup window is to forget it */
     bool dry_run;
 };
-/* The result holds once all proposals so far are committed. ERR_BUSY: it is not known yet what consumers hold. */
+/* The result holds once all proposals so far are committed. ERR_BUSY: it is not known yet what consumers
+ * hold. */
 enum err mailbox_remove(struct mailbox *m, const struct removal *in, struct removed *out, usec_t now,
                         struct mailbox_effects *fx);
 /* The same for the scheduled messages with this id. ERR_BUSY: the index of their ids is not ready. */

@@ -4,7 +4,8 @@
 #include "base/minmax.h"
 #include "mailbox/dispatcher.h"
 
-/* Finds the first offset that is wanted, and whether some wanted messages are gone. False: a batch is being read. */
+/* Finds the first offset that is wanted, and whether some wanted messages are gone. False: a batch is being
+ * read. */
 static bool find_start(struct queue *q, const struct rewind *in, uint64_t *first, bool *incomplete) {
     struct dispatcher *d = q->dispatcher;
     const struct ledger *l = d->ledger;
@@ -20,7 +21,8 @@ static bool find_start(struct queue *q, const struct rewind *in, uint64_t *first
         *first = 0;
     else if (*first < l->next_offset)
         *incomplete |= !batches_at(&l->batches, *first) ||
-                       (*first < l->release_below && ranges_covered(&q->subscription->settled, *first, l->release_below));
+                       (*first < l->release_below &&
+                        ranges_covered(&q->subscription->settled, *first, l->release_below));
     return true;
 }
 

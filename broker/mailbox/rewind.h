@@ -16,7 +16,8 @@ struct rewound { /* as Rewound there */
     int64_t starts; /* log time */
     bool incomplete;
 };
-/* The result holds once mailbox_purging has ended and all proposals are committed. ERR_NOT_FOUND; ERR_BUSY. */
+/* The result holds once mailbox_purging has ended and all proposals are committed. ERR_NOT_FOUND; ERR_BUSY.
+ */
 enum err mailbox_rewind(struct mailbox *m, const struct rewind *in, struct rewound *out, usec_t now,
                         struct mailbox_effects *fx);
 

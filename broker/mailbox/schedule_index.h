@@ -16,7 +16,8 @@ struct schedule_index {
 
 void schedule_index_begin(struct schedule_index *x, size_t batches);
 void schedule_index_end(struct schedule_index *x);
-/* Ends an index that has far more entries than the schedule has messages. The next cancel builds a new one. */
+/* Ends an index that has far more entries than the schedule has messages. The next cancel builds a new one.
+ */
 void schedule_index_review(struct schedule_index *x, uint64_t messages);
 void schedule_index_add(struct schedule_index *x, const struct body *batch, struct due from);
 void schedule_index_note_gone(struct schedule_index *x, uint64_t number);

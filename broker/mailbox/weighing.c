@@ -22,7 +22,8 @@ static void count_in_queues(struct dispatcher *d, uint64_t first, uint64_t end, 
         uint64_t at = first;
         for (struct range r; messages_next(d->queues[i], &at, end, &r);)
             if (adds)
-                limits_moved(d->queues[i], &(struct range){r.first, r.end, {.c = replay_mark(&r)}}, state_of(&r));
+                limits_moved(d->queues[i], &(struct range){r.first, r.end, {.c = replay_mark(&r)}},
+                             state_of(&r));
             else
                 limits_moved(d->queues[i], &r, MESSAGE_SETTLED);
         d->queues[i]->dirty = true;

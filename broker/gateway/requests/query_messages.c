@@ -12,8 +12,8 @@ static void refuse(struct session *s, const Mr__Request *m, enum err code, const
     request_reply(s->gateway, s->number, m->request, code, text);
 }
 
-struct partition_query *query_of_search(const struct query_type *type, struct session *s, const Mr__Request *m,
-                                        usec_t deadline) {
+struct partition_query *query_of_search(const struct query_type *type, struct session *s,
+                                        const Mr__Request *m, usec_t deadline) {
     Mr__MailboxSearch what = *m->mailbox_search; /* the three requests have the same message */
     bool changes = m->what_case != MR__REQUEST__WHAT_MAILBOX_SEARCH;
     bool cancels = m->what_case == MR__REQUEST__WHAT_MAILBOX_CANCEL;
@@ -42,7 +42,8 @@ struct partition_query *query_of_search(const struct query_type *type, struct se
     return NULL;
 }
 
-/* The library asks again after both errors. Only after a timeout does it assume that something has changed. */
+/* The library asks again after both errors. Only after a timeout does it assume that something has changed.
+ */
 static void respond(struct gateway *g, struct partition_query *q, const struct map_mailbox *box) {
     bool may_have_begun = q->removed.messages || q->removed.maybe_more || q->rewind;
     for (size_t i = 0; i < q->count; i++)
@@ -78,8 +79,10 @@ static bool on_removed(struct partition_query *q, const Mr__PurgePartitionReply 
     return true;
 }
 
-static const struct query_type removal_type = {.send = send_removal, .on_purged = on_removed, .respond = respond};
-static const struct query_type cancel_type = {.send = send_cancel, .on_purged = on_cancelled, .respond = respond};
+static const struct query_type removal_type = {
+    .send = send_removal, .on_purged = on_removed, .respond = respond};
+static const struct query_type cancel_type = {
+    .send = send_cancel, .on_purged = on_cancelled, .respond = respond};
 
 void query_remove(struct session *s, const Mr__Request *m, usec_t deadline) {
     bool cancels = m->what_case == MR__REQUEST__WHAT_MAILBOX_CANCEL;
@@ -89,8 +92,8 @@ void query_remove(struct session *s, const Mr__Request *m, usec_t deadline) {
     const Mr__MailboxSearch *what = q->search;
     bool is_first_page = what->scheduled && !what->partition && !what->from;
     if (s->user[0] && !cancels && is_first_page && !what->dry_run)
-        log_event(LOG_INFO, EVENT_MAILBOX_ADMINISTRATION, what->name, "user %s: mailbox purge %s by %s", s->user,
-                  what->name, what->id.len ? "id" : "key");
+        log_event(LOG_INFO, EVENT_MAILBOX_ADMINISTRATION, what->name, "user %s: mailbox purge %s by %s",
+                  s->user, what->name, what->id.len ? "id" : "key");
     begin_query(s, q, map_find_id(&s->gateway->map, q->mailbox));
 }
 
@@ -113,7 +116,8 @@ static bool on_rewound(struct partition_query *q, const Mr__PurgePartitionReply 
     return true;
 }
 
-static const struct query_type rewind_type = {.send = send_rewind, .on_purged = on_rewound, .respond = respond};
+static const struct query_type rewind_type = {
+    .send = send_rewind, .on_purged = on_rewound, .respond = respond};
 
 void query_rewind(struct session *s, const Mr__Request *m, usec_t deadline) {
     const Mr__SubscriptionRewind *what = m->subscription_rewind;

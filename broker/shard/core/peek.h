@@ -10,7 +10,7 @@ struct peek {
     struct peek *prev, *next;  /* in shard.peeks */
     usec_t arrived;
     uint64_t link, request, partition;
-    uint64_t end; /* the partition's next offset when the peek began */
+    uint64_t end;         /* the partition's next offset when the peek began */
     Mr__MailboxPeek what; /* without its strings */
     char subscription[NAME_BYTES_MAX + 1];
     struct mailbox_peeked run;
@@ -20,7 +20,7 @@ struct peek {
     Mr__PeekedMessage **found; /* in order; each is a struct found */
     size_t count, capacity, bytes;
     struct search *search; /* NULL: a plain peek */
-    Mr__Unreadable gap; /* a gap with offsets ends the reply */
+    Mr__Unreadable gap;    /* a gap with offsets ends the reply */
 };
 
 /* peek.c */
@@ -33,7 +33,8 @@ void peek_append(struct peek *p, const struct mailbox *box, const struct batch_m
 void peek_reply(struct shard *shard, struct peek *p, enum err code); /* frees p */
 
 /* search.c */
-void search_begin(struct shard_link *l, struct hosted_partition *h, struct peek *p, const Mr__MailboxSearch *what,
+void search_begin(struct shard_link *l, struct hosted_partition *h, struct peek *p,
+                  const Mr__MailboxSearch *what,
                   const Mr__PurgePartition *removal /* NULL: the matches are shown */);
 void search_proceed(struct hosted_partition *h, struct peek *p);
 /* Says where the next page begins. True: the search was a removal, which has its own reply. */

@@ -53,7 +53,8 @@ static enum err carry_out(struct hosted_partition *h, const Mr__PurgePartition *
         return code;
     }
     if (m->aside)
-        return mailbox_set_aside(box, m->aside->subscription, m->aside->offset, m->aside->only_checks, now, fx);
+        return mailbox_set_aside(box, m->aside->subscription, m->aside->offset, m->aside->only_checks, now,
+                                 fx);
     if (*m->ready_of)
         return mailbox_purge_ready(box, m->ready_of, &out->purged, now, fx);
     mailbox_purge(box, fx);

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-/* Requests that change a partition's messages: purge, set-aside, removal, cancel and rewind. Each gets its reply
- * when the partition has applied its entries, because they can be lost before that. */
+/* Requests that change a partition's messages: purge, set-aside, removal, cancel and rewind. Each gets its
+ * reply when the partition has applied its entries, because they can be lost before that. */
 #ifndef MAILROOM_SHARD_PURGES_H
 #define MAILROOM_SHARD_PURGES_H
 
@@ -18,7 +18,8 @@ struct purge {
 };
 
 void on_purge(struct shard_link *l, struct hosted_partition *h, const void *message, struct body *body);
-/* Replies at once with an error. Otherwise the reply waits for the entries that the partition has proposed. */
+/* Replies at once with an error. Otherwise the reply waits for the entries that the partition has proposed.
+ */
 void purges_finish(struct shard_link *l, struct hosted_partition *h, struct purge purge, enum err code);
 void purges_reply(struct shard_link *l); /* to those that are applied */
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * One page of a search by id or key. The page reads its batches with one job, and then compares their messages
- * within one turn. It shows the matches as a peek does, or removes them in that same turn.
+ * One page of a search by id or key. The page reads its batches with one job, and then compares their
+ * messages within one turn. It shows the matches as a peek does, or removes them in that same turn.
  *
  * Scheduled batches are read in log order, so a message that a merge moves meanwhile is met again later.
  */
@@ -58,7 +58,8 @@ static bool is_match(const Mr__MailboxSearch *what, const struct batch_message *
     return m->headers && equals(batch_header_value(m, DEAD_ID_HEADER), what->id);
 }
 
-static void take_match(struct peek *p, const struct mailbox *box, const struct batch_message *m, struct due at) {
+static void take_match(struct peek *p, const struct mailbox *box, const struct batch_message *m,
+                       struct due at) {
     struct search *s = p->search;
     struct match match = {s->what->scheduled ? p->run.index : 0, at};
     bool is_kept = mailbox_keeps(box, match);
@@ -120,7 +121,8 @@ static enum err remove_matches(struct hosted_partition *h, struct search *s) {
         return ERR_UNAVAILABLE;
     struct batch_string id = {(const char *)s->what->id.data, s->what->id.len};
     const struct removal in = {s->matches, s->count, id, s->what->dry_run};
-    enum err code = mailbox_remove(h->partition->mailbox, &in, &s->removed, now, &h->partition->mailbox_effects);
+    enum err code =
+        mailbox_remove(h->partition->mailbox, &in, &s->removed, now, &h->partition->mailbox_effects);
     if (s->removed.is_partial) { /* the same page again */
         s->at.next = s->matches[0].index;
         s->at.position = 0;
@@ -213,8 +215,8 @@ void search_proceed(struct hosted_partition *h, struct peek *p) {
 
 /* ---- the request ---- */
 
-void search_begin(struct shard_link *l, struct hosted_partition *h, struct peek *p, const Mr__MailboxSearch *what,
-                  const Mr__PurgePartition *removal) {
+void search_begin(struct shard_link *l, struct hosted_partition *h, struct peek *p,
+                  const Mr__MailboxSearch *what, const Mr__PurgePartition *removal) {
     struct search *s = p->search = xcalloc(1, sizeof *s);
     s->what = message_copy(what);
     s->removes = removal;
