@@ -77,6 +77,8 @@ MAILBOX = ('mailbox create @',)
 HOST = ('vhost create @',)
 USER = ('user create @ --observe --credentials @.credentials',)
 MESSAGE = 'mailbox create @ --retain 1h', 'publish @ first'
+JOBS = 'mailbox create @', 'publish @ job --id 1 --key k --delay 1h', 'publish @ other --delay 1h'
+IS_REMOVED = 'mailbox show @', r'"scheduled": ?1\b'
 STREAM_ENTRY = dict(name='@', vhost='/', durable=True, auto_delete=False, arguments=STREAM)
 SIZE_POLICY = {'pattern': '^@$', 'apply-to': 'streams', 'definition': {'max-length-bytes': 4711}}
 SIZE_POLICIES = [dict(SIZE_POLICY, name='@', vhost='/')]
@@ -207,6 +209,13 @@ FEATURES = {
     'x-limit-http': Row(http('PUT', '/api/queues/%2F/@', durable=True, arguments=LIMITED), IS_LIMITED, level=LEVEL),
     'x-limit-import': Row(apply(**LIMITED_FILE), IS_LIMITED, level=LEVEL),
     'x-limit-http-import': Row(http('POST', '/api/definitions', **LIMITED_FILE), IS_LIMITED, level=LEVEL),
+    'search-cli': Row(cli('mailbox peek @ --id 1'), (), MESSAGE),
+    'remove-cli': Row(cli('mailbox purge @ --id 1'), IS_REMOVED, JOBS, level=LEVEL),
+    'remove-key-cli': Row(cli('mailbox purge @ --key k'), IS_REMOVED, JOBS, level=LEVEL),
+    'remove-dry-run': Row(cli('mailbox purge @ --id 1 --dry-run'), (), JOBS, level=LEVEL),
+    'cancel-cli': Row(cli('mailbox purge @ --id 1 --scheduled'), IS_REMOVED, JOBS, level=LEVEL),
+    'rewind-cli': Row(cli('subscription rewind @ default --from first'), ('mailbox peek @', 'first'),
+                      (*MESSAGE, 'consume @ --count 1'), level=LEVEL),
     'kept.aside': Row(apply(mailboxes=[{'name': '@', 'aside': True}]), HAS_ASIDE_FLAG, level=LEVEL),
     'restored.aside': Row(restore('mailbox create restored', 'mailbox create @'), HAS_ASIDE_FLAG, level=LEVEL),
 }
