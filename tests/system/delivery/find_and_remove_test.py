@@ -39,8 +39,8 @@ class OneNode(Steps):
     def test_a_match_has_the_state_of_each_subscription(self):
         self.do('mailbox create @ --retain 1h', 'subscription create @ audit', 'subscription create @ done',
                 'publish @ order --id 4711 --key ada', 'publish @ other --id 47110 --key adam',
-                'publish @ reminder --key ada --delay 1h', 'consume @ --subscription done --count 2',
-                'consume @ --count 1 --exec false', check=False)
+                'publish @ reminder --key ada --delay 1h', 'consume @ --subscription done --count 2')
+        self.do('consume @ --count 1 --exec false', check=False)
         self.do('mailbox purge @ --key adam')
         self.hold()
         [match] = self.find('--id 4711')
@@ -189,7 +189,7 @@ class OneNode(Steps):
         self.assertEqual(self.exported(), ['c', 'e'])
         self.do('backup @.backup')
         folder, self.cluster = self.cluster.folder / f'{self.name}.backup', self.start()
-        self.cluster.cli('restore', folder, check=False)
+        self.cluster.cli('restore', folder, '--mailbox', self.name)
         self.assertEqual(self.exported(), ['c', 'e'])
         self.assertEqual(self.purge('--id e --scheduled'), counts(1))
 
@@ -206,8 +206,7 @@ class Rights(Steps):
         users['stranger'] = self.cluster.user('stranger', '--publish x --consume x --manage x')
         for line, right in lines.items():
             allowed = {name for name, user in users.items() if not self.do(line, user=user, check=False).returncode}
-            like_create = not self.do('subscription create @ new', user=users['manage'], check=False).returncode
-            self.assertEqual(allowed, {right} if like_create or 'rewind' not in line else set(), line)
+            self.assertEqual(allowed, {right}, line)
 
     def test_a_dead_letter_queue_that_the_user_may_not_read_is_named(self):
         self.do('mailbox create hidden', 'mailbox create @ --dead-letter hidden', 'publish @ secret --id 1')

@@ -125,6 +125,16 @@ class OneNode(Steps):
     def test_limits_ignore_a_new_subscription(self):
         self.check_limits('subscription create @ new --from 1h', '--subscription=new')
 
+    def test_a_redrive_counts_only_the_live_messages(self):
+        self.do('mailbox create @ --retain 1h')
+        self.give_up(self.name, 'a', 'b')
+        self.expect(self.aside, ['a', 'b'])
+        self.process(numbered('old', 20))
+        self.do('mailbox update @ --max-messages 3 --overflow drop-oldest --yes', 'publish @ live live',
+                'subscription rewind @ default --from 1h')
+        self.assertIn('is full', self.do('mailbox redrive @.aside', check=False).stderr)
+        self.assertEqual((self.bodies(self.aside), self.counted('dropped')), (['b'], [0]))
+
     def test_replayed_messages_do_not_expire(self):
         self.do('mailbox create @ --retain 1h')
         old = self.process(numbered('old', 10))
@@ -198,10 +208,14 @@ class OneNode(Steps):
             channel.basic_nack(method.delivery_tag) if requeue else channel.basic_ack(method.delivery_tag)
             return method.redelivered, (properties.headers or {}).get('x-delivery-count', 0)
         self.assertEqual([get(True), get(True), get(False)], [(False, 0), (True, 1), (True, 2)])
+
+        def rewind():
+            until(lambda: self.counted('ready', 'leased') == [0, 0], 'the ack')
+            self.rewind()
         for _ in range(2):
-            until(lambda: self.rewind()['messages'], 'the ack')
-            self.assertEqual([get(True), get(False)], [(True, 1), (True, 2)])
-        until(lambda: self.counted('ready', 'leased') == [0, 0] and self.rewind()['messages'], 'the ack')
+            rewind()
+            self.assertEqual([get(True), get(False)], [(True, 0), (True, 1)])
+        rewind()
         with contextlib.closing(node.proton()) as connection:
             message = connection.create_receiver(f'/queues/{self.name}').receive()
         self.assertEqual((message.first_acquirer, message.delivery_count, message.annotations['x-delivery-count']),
@@ -219,14 +233,14 @@ class OneNode(Steps):
     def test_a_backup_has_the_rest_of_a_replay(self):
         self.do('mailbox create @ --retain 1h')
         old = self.process(numbered('old', 100))
-        self.do('mailbox update @ --max-messages 200')
+        self.do('mailbox update @ --max-messages 20')
         self.rewind()
         self.take(40)
         live = self.publish(['live'])
-        self.assertEqual(self.do('mailbox export @').stdout.count('"body"'), 61)
+        self.assertEqual(self.do('mailbox export @ --subscription default').stdout.count('"body"'), 61)
         self.do('backup @.backup')
         folder, self.cluster = self.cluster.folder / f'{self.name}.backup', self.start()
-        self.cluster.cli('restore', folder, check=False)
+        self.cluster.cli('restore', folder, '--mailbox', self.name)
         self.assertEqual(self.bodies(self.name), old[40:] + live)
 
 
