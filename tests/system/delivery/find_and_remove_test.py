@@ -202,7 +202,7 @@ class Rights(Steps):
         lines = {'mailbox peek @ --id 1': 'consume', 'mailbox purge @ --id 2': 'manage',
                  'mailbox purge @ --id 1 --dry-run': 'manage', 'mailbox purge @ --id 1 --scheduled': 'manage',
                  'subscription rewind @ default --from first': 'manage'}
-        users = {right: self.cluster.user(right, f'--{right} {self.name}') for right in ('publish', 'consume', 'manage')}
+        users = {may: self.cluster.user(may, f'--{may} {self.name}') for may in ('publish', 'consume', 'manage')}
         users['stranger'] = self.cluster.user('stranger', '--publish x --consume x --manage x')
         for line, right in lines.items():
             allowed = {name for name, user in users.items() if not self.do(line, user=user, check=False).returncode}
