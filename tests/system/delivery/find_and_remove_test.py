@@ -75,6 +75,17 @@ class OneNode(Steps):
         self.assertEqual(self.purge('--key ada'), counts(3000, 3000))
         self.assertEqual((self.find('--key ada'), self.purge('--key bob --dry-run')), ([], counts(3000, 3000)))
 
+    def test_jobs_that_become_due_meanwhile_are_found_once(self):
+        self.do('mailbox create @')
+        for n in range(20):
+            self.do(f'publish @ {"x" * 2000} --key ada --id {n} --count 100 --delay {1000 + 30 * n}ms')
+
+        def all_are_due():
+            found = self.find('--key ada --count 10000')
+            self.assertEqual((len(found), len({match['id'] for match in found})), (2000, 2000))
+            return all(match['state'] != 'scheduled' for match in found)
+        until(all_are_due, 'the last job')
+
     def test_text_of_users_stays_text(self):
         self.do('mailbox create @', 'publish @ "a\x1b[2Jb\nc" --key "k\x1b" --id "i\x07"')
         self.assertNotRegex(self.do('mailbox peek @ --key "k\x1b"').stdout, '[\x1b\x07]|\nc')

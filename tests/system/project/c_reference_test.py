@@ -23,6 +23,7 @@ ARGUMENTS = {
     'const char *const *': '(const char *[]){"a"}',
     'const mr_publication *': '&(mr_publication){sizeof(mr_publication)}',
     'const mr_user *': '&(mr_user){sizeof(mr_user), "a"}',
+    'const mr_filter *': '&(mr_filter){sizeof(mr_filter), "a"}',
     'const mr_user_permission *': '&(mr_user_permission){"/"}',
     'const mr_vhost *': '&(mr_vhost){sizeof(mr_vhost), "a"}',
     'const mr_policy *': '&(mr_policy){sizeof(mr_policy), "a", "/", "", &settings, MR_UPDATE_TTL}',
