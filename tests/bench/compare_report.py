@@ -19,6 +19,7 @@ BROKERS = 'mailroom', OTHER_BUILD, *PEERS
 LOAD, EQUAL, SLOW_SYNCS = 'Load', 'Equal durability', 'Slow syncs'
 LIBRARY = 'The C library, with TLS'
 KEYS, KEY_GOALS = 'Ordered keys', 'Goals for keys'
+MESSAGE_GOALS = 'Goals for cancels, searches and replays'
 # The first two compare tail latencies, and the last repeats an everyday workload.
 NOT_SUMMARIZED = 'Stalls', 'Neighbours', 'Repeated declarations'
 COLUMNS = {
@@ -42,6 +43,7 @@ COLUMNS = {
     KEY_GOALS: {'figure': 'measured', 'most': 'goal: at most', 'least': 'goal: at least'},
     'Storage': {'figure': 'one run'},
 }
+COLUMNS[MESSAGE_GOALS] = COLUMNS[KEY_GOALS]
 COLUMNS['Dispatch'] = COLUMNS[KEYS] = COLUMNS[LIBRARY] = COLUMNS[EQUAL] = COLUMNS[LOAD]
 # By the start of a part's name: what holds for all of its rows.
 CAPTIONS = {

@@ -1,59 +1,29 @@
 # SPDX-License-Identifier: Apache-2.0
 """For `compare`: the goals for many keys in one mailbox, on three nodes."""
 
-import argparse
 import contextlib
 import functools
 import math
 import re
 import statistics
-import subprocess
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from pathlib import Path
-from typing import NamedTuple
 
 import brokers
 import harness
 import turns
+from goals import PATIENCE_S, Cases, Figure, Goals, longest_turn
 
 PROBES = 20
-PATIENCE_S = 900
 SHARED_HASHES = 10  # of 100,000 keys, at most so many wait behind another one
-Driver = Callable[[brokers.Broker, str, str], dict[str, float]]  # Comparison.run_driver
-
-
-class Figure(NamedTuple):
-    title: str
-    measured: float
-    bound: str  # the column of the goal: 'most' or 'least'
-    goal: float
-
-    def is_met(self) -> bool:
-        return self.measured <= self.goal if self.bound == 'most' else self.measured >= self.goal
-
-
-def longest_turn(title: str, ms: float) -> Figure:
-    return Figure(f"{title}: the shard's longest turn, ms of CPU", ms, 'most', 25)
 
 
 def read_bytes(node: harness.Node) -> int:
     return sum(int(Path(f'/proc/{pid}/io').read_text().split()[1]) for pid in node.pids('shard'))
 
 
-class KeyGoals:
-    def __init__(self, options: argparse.Namespace, link: list[str], run_driver: Driver) -> None:
-        self.options, self.run_driver = options, run_driver
-        self.program = options.out / 'keys_load'
-        harness.run(['cc', '-O2', '-pthread', f'-I{harness.ROOT}/client/include', Path(__file__).parent / 'keys_load.c',
-                     *link, '-o', self.program])
-
-    def size(self, full: int) -> int:
-        return max(1, round(full * float(self.options.population)))
-
-    def client(self, cluster: harness.Cluster, *words: object) -> None:
-        harness.run([self.program, *words], env=cluster.environment(), timeout=PATIENCE_S)
-
+class KeyGoals(Goals):
     def probe(self, cluster: harness.Cluster, log: Path, prefix: str, count: int) -> list[tuple[float, float]]:
         """When the job of each new key was sent, and when it began. A failover may repeat jobs of earlier probes."""
         began = time.monotonic()
@@ -119,9 +89,9 @@ class KeyGoals:
             yield longest_turn(title, turns.so_far_ms(cluster))
         yield Figure(f'{title}: kB read for each', read / (tenants * each) / 1000, 'most', 16)
 
-    def figures(self, failures: list[str]) -> Iterator[Figure]:
+    def cases(self) -> Cases:
         flood, failing, tenants = self.size(10_000_000), self.size(100_000), self.size(1000)
-        cases: dict[str, Callable[[str], Iterator[Figure]]] = {
+        return {
             f'a new key behind {flood:,} jobs of one key': functools.partial(self.new_keys, keys=1, each=flood),
             f'a new key behind {failing:,} failing keys with 100 jobs each':
                 functools.partial(self.new_keys, keys=failing, each=100),
@@ -131,8 +101,3 @@ class KeyGoals:
             f'jobs of 1 kB, which {tenants:,} tenants have published in bulk':
                 functools.partial(self.reads, tenants=tenants),
         }
-        for title, case in cases.items():
-            try:
-                yield from case(title) if re.search(self.options.match, title) else ()
-            except (harness.Failed, subprocess.TimeoutExpired) as failure:
-                failures.append(f'{title}: {failure}')

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * The client of key_goals.py. A key is a prefix and a number.
+ * The client of key_goals.py and message_goals.py. A key is a prefix and a number.
  *
  *   keys_load rotate MAILBOX PREFIX KEYS EACH SIZE   publishes one job of each key, EACH times over
  *   keys_load bulk MAILBOX PREFIX KEYS EACH SIZE     publishes all jobs of one key, and then those of the
