@@ -3,7 +3,7 @@ page = ['index.html', 'style.css', 'icon.svg',
   'mailbox_actions.js', 'pages.js', 'policies.js', 'price.js', 'request.js', 'users.js', 'vhosts.js',
   'main.js', 'chart.js', 'feed.js', 'format.js', 'health.js', 'html.js', 'mailbox.js', 'messages.js', 'overview.js',
   'mailbox_list.js', 'mailbox_settings.js', 'mailbox_state.js', 'nodes.js', 'setting_fields.js',
-  'place.js', 'section.js', 'timeline.js',
+  'matches.js', 'place.js', 'section.js', 'timeline.js',
   'vendor/htm/htm.mjs', 'vendor/htm/LICENSE.txt', 'vendor/preact/preact.mjs', 'vendor/preact/LICENSE.txt',
   'vendor/uPlot/uPlot.iife.min.js', 'vendor/uPlot/uPlot.min.css', 'vendor/uPlot/LICENSE.txt']
 page_inputs = files('../../proto/model/status/states.h')

@@ -21,6 +21,7 @@ enum {
 enum {
     EXPLAINERS = 4,
     REDRIVERS = 6,
+    SEARCHERS = 6,
     MANAGERS = 6, /* for each kind of management_work, */
     LISTERS = 4   /* except MANAGEMENT_READS_ALL */
 };
@@ -49,6 +50,7 @@ struct workers {
     struct worker explainers[EXPLAINERS];
     struct worker changer;
     struct worker redriver; /* a redrive can take minutes; several threads share it, without its cache */
+    struct worker searcher; /* the same for requests that may read a whole mailbox */
     struct worker managers[MANAGEMENT_WORKS]; /* several threads share each, without its cache */
     struct worker main;                       /* for all other requests; it also runs the collector */
 };
@@ -87,7 +89,8 @@ static size_t cached_bytes(const struct worker *w) {
 static struct http_answer reply_of_api(struct worker *w, struct http_request *request,
                                        const struct caller *caller) {
     bool too_large = http_argument(request, "at"); /* a whole message */
-    bool kept = !http_posted(request) && !too_large && api_work_of(request) != WORK_AT_ONCE;
+    enum api_work work = api_work_of(request);
+    bool kept = !http_posted(request) && !too_large && work != WORK_AT_ONCE && work != WORK_SEARCH;
     struct cached once = {0}, *c = kept ? cached_of(w, request, caller->identity) : &once;
     if (!c->text)
         c->text = api_answer(w->services->api, request, caller, &c->status, &c->at_ms);
@@ -151,6 +154,8 @@ static struct worker *worker_for(struct workers *all, struct http_request *reque
     if (router_is_management(request))
         return &all->managers[management_work_of(request)];
     enum api_work work = api_work_of(request);
+    if (work == WORK_SEARCH)
+        return &all->searcher;
     if (http_posted(request))
         return work == WORK_REDRIVE ? &all->redriver : &all->changer;
     if (work != WORK_ONE_MAILBOX)
@@ -224,6 +229,8 @@ struct workers *workers_start(const struct services *services, struct err_detail
         e = start(all, &all->changer, serve, 1);
     if (!e)
         e = start(all, &all->redriver, serve, REDRIVERS);
+    if (!e)
+        e = start(all, &all->searcher, serve, SEARCHERS);
     for (int i = 0; i < MANAGEMENT_WORKS && !e; i++)
         e = start(all, &all->managers[i], serve, i == MANAGEMENT_READS_ALL ? LISTERS : MANAGERS);
     if (!e)

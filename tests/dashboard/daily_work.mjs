@@ -88,7 +88,7 @@ async function aMessageFindsItsWay(page) {
 async function onlyWhatIsAllowedIsOffered(page) {
     await inHost('mailbox', 'create', 'foreign');
     await inHost('exchange', 'bind', 'amq.topic', 'foreign', '--key', 'k');
-    for (const [queue, expected] of [['foreign', []], [QUEUE, ['Pause', 'Change settings', 'New binding', 'Purge', 'Delete']]]) {
+    for (const [queue, expected] of [['foreign', []], [QUEUE, ['Pause', 'Change settings', 'Find', 'New binding', 'Purge', 'Delete']]]) {
         await follow(page, 'Overview');
         const rights = page.waitForResponse(/rights\?mailbox/).then(reply => reply.finished());
         await follow(page, queue);
@@ -165,6 +165,40 @@ async function aFailingMessageIsSetAside(page) {
     await letter.getByText('mailroom-dead-mailbox').waitFor();
 }
 
+async function aMessageIsFoundAndRemoved(page) {
+    const key = '<b>ada & co';
+    await mailroom('mailbox', 'create', 'orders', '--retain', '1d');
+    await mailroom('subscription', 'create', 'orders', 'audit');
+    await mailroom('publish', 'orders', 'first order', '--key', key, '--id', '4711');
+    await mailroom('publish', 'orders', 'reminder', '--key', key, '--delay', '7d');
+    await mailroom('publish', 'orders', 'other', '--key', 'bob', '--count', '3');
+    await mailroom('consume', 'orders', '--count', '4');
+    await visit(page, { mailbox: 'orders' });
+    const search = section(page, 'Search'), matches = search.locator('tbody tr');
+    await submit(search, { text: '47' }, 'Find', 'No message has the id "47".');
+    await submit(search, { by: ['key'], text: key }, 'Find', 'Found 2 messages.');
+    assert.match(await matches.filter({ hasText: 'first order' }).innerText(), /(?=.*default\s+settled)(?=.*audit\s+ready)/s);
+    assert.match(await matches.filter({ hasText: 'reminder' }).innerText(), /scheduled\s+due/);
+    await photograph(page, 'matches');
+    await matches.filter({ hasText: 'first order' }).getByRole('link').click();
+    await page.locator('.message pre').getByText('first order').waitFor();
+    await Promise.all([page.waitForEvent('dialog').then(dialog => dialog.dismiss()), press(search, 'Remove')]);
+    await search.getByRole('button', { name: 'Remove', disabled: false }).waitFor();
+    assert.match(await confirm(page, () => press(search, 'Remove')), /"<b>ada & co", remove 1 stored and 1 scheduled message\?/);
+    await search.getByText('Removed 1 stored and 1 scheduled message.').waitFor();
+    await submit(search, {}, 'Find', 'Found 0 messages.');
+}
+
+async function aSubscriptionIsRewound(page) {
+    const rewind = form(page, 'Rewind a subscription');
+    await submit(rewind, { subscription: ['default'], from: 'soon' }, 'Rewind', 'wrong from');
+    assert.match(await confirm(page, () => submit(rewind, { from: '1h' }, 'Rewind')), /^Replay 3 messages from 20\S+ on to default\?/);
+    await rewind.getByText('Replaying 3 messages').waitFor();
+    await mailroom('consume', 'orders', '--count', '1');
+    await section(page, 'Subscriptions').getByText('Replay: 2 of 3 left').waitFor();
+    await photograph(page, 'replay');
+}
+
 async function theTenantIsSavedAndRemoved(page) {
     await follow(page, 'Virtual hosts');
     const [download] = await Promise.all([page.waitForEvent('download'), press(page, 'Download definitions')]);
@@ -199,7 +233,8 @@ async function aStreamShowsItsHistory(page) {
 let passed = false;
 try {
     await run(await open(await startCluster()), [aHostIsCreatedByKeyboard, aUserGetsPermissionsAndLimits, theUserWorks,
-        aPolicyShowsItsPriceFirst, aFailingMessageIsSetAside, theTenantIsSavedAndRemoved, aStreamShowsItsHistory]);
+        aPolicyShowsItsPriceFirst, aFailingMessageIsSetAside, aMessageIsFoundAndRemoved, aSubscriptionIsRewound,
+        theTenantIsSavedAndRemoved, aStreamShowsItsHistory]);
     assert.deepEqual(complaints, [], 'the browser complains about nothing');
     passed = true;
 } finally {

@@ -12,6 +12,6 @@
 typedef json_t *action(mr_client *client, const char *name, json_t *input, mr_error *error);
 
 action action_publish, action_purge, action_redrive, action_origins, action_pause, action_resume,
-    action_close, action_set_aside, action_dispatch;
+    action_close, action_set_aside, action_dispatch, action_rewind;
 
 #endif

@@ -217,7 +217,8 @@ static const struct path {
     {"v1/connections", {MAY_ASK}, get_connections},
     {"v1/connections/close", {MAY_ASK}, .post = action_close},
     {"v1/mailboxes/K/publish", {MAY_ASK}, .post = action_publish},
-    {"v1/mailboxes/K/purge", {MAY_ASK}, .post = action_purge},
+    {"v1/mailboxes/K/purge", {MAY_ASK, WORK_SEARCH}, .post = action_purge},
+    {"v1/mailboxes/K/rewind", {MAY_ASK, WORK_SEARCH}, .post = action_rewind},
     {"v1/mailboxes/K/dispatch", {MAY_ASK}, .post = action_dispatch},
     {"v1/mailboxes/K/set-aside", {MAY_ASK}, .post = action_set_aside},
     {"v1/mailboxes/K/redrive", {MAY_ASK, WORK_REDRIVE}, .post = action_redrive},
@@ -243,6 +244,8 @@ static const struct path *route_of(struct call *c) {
 
 static struct api_terms terms_of(struct http_request *request) {
     const struct path *r = route_of(&(struct call){.request = request});
+    if (r && r->get == get_messages && messages_is_search(request))
+        return (struct api_terms){MAY_ASK, WORK_SEARCH};
     return r ? r->terms : (struct api_terms){MAY_OBSERVE};
 }
 
@@ -269,6 +272,10 @@ static bool is_not_dry_run(void *ctx, const char *name, const char *value) {
     return !safeguard_is_dry_run(name) || (value && strcmp(value, "false") == 0);
 }
 
+static bool is_without_effect(void *ctx, const char *name, const char *value) {
+    return safeguard_is_dry_run(name) && is_not_dry_run(ctx, name, value);
+}
+
 static bool wants_dry_run(const struct http_request *request, json_t *input) {
     const char *name;
     json_t *value;
@@ -284,7 +291,11 @@ static json_t *post(struct api *a, const struct path *r, const struct call *c, m
     size_t flags = JSON_REJECT_DUPLICATES | (r->post == action_publish ? JSON_ALLOW_NUL : 0);
     json_t *input = body->size ? json_loadb(body->data, body->size, flags, NULL) : json_object(),
            *json = NULL;
-    if (wants_dry_run(c->request, input))
+    /* A filter in the query must not be ignored, or everything would be purged. */
+    bool has_dry_run = r->post == action_purge || r->post == action_rewind;
+    if (has_dry_run && !http_arguments(c->request, is_without_effect, NULL))
+        call_invalid(error, "query", "all arguments in the JSON body, also for a dry-run");
+    else if (!has_dry_run && wants_dry_run(c->request, input))
         error_of(error, MR_EINVALID, "this request has no dry-run");
     else if (!a->logins)
         error_of(error, MR_EDENIED, ERROR_NEEDS_LOGIN);

@@ -141,6 +141,44 @@ static json_t *get_one(const struct call *c, const char *subscription, struct pr
     return call_invalid(error, "body_from", "at most the size of the body");
 }
 
+bool messages_filter(const char *id, const char *key, mr_filter *out, mr_error *error) {
+    *out = (mr_filter){.struct_size = sizeof *out, .id = id, .key = key, .key_size = key ? strlen(key) : 0};
+    bool valid = id ? id[0] && !key : out->key_size > 0;
+    if (!valid)
+        error_of(error, MR_EINVALID,
+                 "a search, a removal and its dry-run need either an id or a key, not empty");
+    return valid;
+}
+
+static bool is_no_filter(void *ctx, const char *name, const char *value) {
+    return strcmp(name, "id") != 0 && strcmp(name, "key") != 0;
+}
+
+bool messages_is_search(const struct http_request *request) {
+    return !http_arguments(request, is_no_filter, NULL);
+}
+
+static json_t *search(const struct call *c, uint32_t most, mr_error *error) {
+    mr_filter filter;
+    const mr_match_list *list;
+    if (!messages_filter(http_argument(c->request, "id"), http_argument(c->request, "key"), &filter, error))
+        return NULL;
+    filter.flags = http_argument(c->request, "scheduled") ? MR_ONLY_SCHEDULED : 0;
+    if (mr_mailbox_search(c->client, c->name, &filter, most, API_MESSAGE_BYTES, API_CALL_MS, &list, error) !=
+        MR_OK)
+        return NULL;
+    json_t *messages = json_array();
+    for (size_t i = 0; i < list->count; i++) {
+        json_t *match = json_match(list->matches[i]);
+        json_object_set_new(match, "place", place_json(list->matches[i]->message));
+        json_array_append_new(messages, match);
+    }
+    json_t *reply = json_pack("{s:o, s:b, s:o*}", "messages", messages, "more", list->more, "notes",
+                              json_notes(list->notes));
+    mr_info_free(list);
+    return reply;
+}
+
 json_t *messages_get(const struct call *c, mr_error *error) {
     const char *at = http_argument(c->request, "at"), *from = at ? at : http_argument(c->request, "from");
     const char *subscription = http_argument(c->request, "subscription");
@@ -150,6 +188,8 @@ json_t *messages_get(const struct call *c, mr_error *error) {
     subscription = http_argument(c->request, "scheduled") ? NULL : subscription ? subscription : "default";
     if (!most)
         return call_invalid(error, "count", "1 to 100");
+    if (messages_is_search(c->request))
+        return search(c, most, error);
     if (from && !messages_place_parse(from, &place))
         return call_invalid(error, at ? "at" : "from", "the place of a message, like 0-42-0");
     if (at)

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-/* GET mailboxes/NAME/messages: a page of messages, or one whole message. It changes nothing in the mailbox.
- */
+/* GET mailboxes/NAME/messages: a page of messages, one whole message, or the matches of a search. It changes
+ * nothing in the mailbox. */
 #ifndef MAILROOM_ADMIN_MESSAGES_H
 #define MAILROOM_ADMIN_MESSAGES_H
 
@@ -9,6 +9,9 @@
 
 /* NULL: see *error. */
 json_t *messages_get(const struct call *c, mr_error *error);
+bool messages_is_search(const struct http_request *request);
+/* NULL: not given. Returns false with *error, unless exactly one is given, and is not empty. */
+bool messages_filter(const char *id, const char *key, mr_filter *out, mr_error *error);
 
 /* "PARTITION-OFFSET-DUE", as the replies have it. */
 bool messages_place_parse(const char *text, struct proxy_place *out);

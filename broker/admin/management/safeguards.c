@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 /* The arguments that hold a change back: dry-run, if-empty and if-unused. A request with a safeguard that is
  * misspelt, or that its route lacks, is refused instead of running without the safeguard. Requests that
- * remove no messages ignore conditions, as in RabbitMQ, and an exchange is always empty. */
+ * remove no messages ignore conditions, as in RabbitMQ, and an exchange is always empty. A filter that
+ * a purge or deletion would ignore is refused too. */
 #include <ctype.h>
 #include <string.h>
 
@@ -70,15 +71,32 @@ static bool is_condition(const char *name) {
            strcasestr(name, "unused");
 }
 
+static bool check_no_filter(const struct reading *r, const char *name) {
+    static const char *const filters[] = {"id", "messageid", "key", "routingkey", "scheduled"};
+    bool removes_all = r->route == queue_empty || r->route == queue_remove;
+    for (size_t i = 0; removes_all && i < sizeof filters / sizeof *filters; i++)
+        if (spells(name, filters[i]))
+            return inquiry_invalid(r->inquiry,
+                                   "this request has no filter: use /api/v1/mailboxes/NAME/purge");
+    return true;
+}
+
 static bool read_argument(void *reading, const char *name, const char *value) {
     const struct reading *r = reading;
     if (safeguard_is_dry_run(name))
         return read_dry_run(r, name, value);
     if (is_condition(name) && !is_off(value))
         return read_condition(r, name, value);
-    return true;
+    return check_no_filter(r, name);
 }
 
 bool safeguards_read(struct inquiry *q, management_route *route) {
-    return http_arguments(q->request, read_argument, &(struct reading){q, route});
+    struct reading r = {q, route};
+    const char *name;
+    json_t *value;
+    json_object_foreach(q->input, name, value) {
+        if (!check_no_filter(&r, name))
+            return false;
+    }
+    return http_arguments(q->request, read_argument, &r);
 }

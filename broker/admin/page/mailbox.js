@@ -6,7 +6,8 @@ import { printable } from './format.js';
 import { html } from './html.js';
 import { Actions, DestructiveActions } from './mailbox_actions.js';
 import { SettingsForm } from './mailbox_settings.js';
-import { History, rightsOn, State, subscriptionsOf } from './mailbox_state.js';
+import { History, retains, rightsOn, State, subscriptionsOf } from './mailbox_state.js';
+import { Matches } from './matches.js';
 import { Messages, pagePath } from './messages.js';
 import { link, query } from './place.js';
 import { api } from './request.js';
@@ -73,17 +74,22 @@ function Mailbox({ feeds, place }) {
     }
     const subscriptions = stream ? subscriptionsOf(feed.value).map(s => s.name).filter(name => name !== 'default') : [];
     const [purgeable, deletable] = ['drain', 'manage'].map(right => subscriptions.filter(name => rightsOn(name, rightsOf(feeds))[right]));
-    const acts = may.publish || may.redrive, destroys = may.drain || may.manage || purgeable.length + deletable.length > 0;
-    const below = [feeds.messages && 'Messages', 'Bindings', acts && 'Actions', destroys && 'Danger zone'].filter(Boolean);
+    const mayRewind = name => rightsOn(name, may).manage && (!stream || may.consume || may.bind_from);
+    const rewindable = retains(feed.value) ? subscriptionsOf(feed.value).map(s => s.name).filter(mayRewind) : [];
+    const acts = may.publish || may.redrive || rewindable.length > 0;
+    const destroys = may.drain || may.manage || purgeable.length + deletable.length > 0;
+    const below = [feeds.messages && 'Messages', may.consume && 'Search', 'Bindings', acts && 'Actions', destroys && 'Danger zone'].filter(Boolean);
     return html`<${Subject} ...${subject} aside=${html`<div class="shortcuts">${below.map(to => html`<${Shortcut} key=${to} to=${to} />`)}</div>`}>
         <${State} feeds=${feeds} name=${place.mailbox} may=${may} />
         <${History} feed=${feed} />
         ${feeds.messages && html`<${Messages} feed=${feeds.messages} place=${place} subscriptions=${feed.value ? subscriptionsOf(feed.value) : []}
             may=${rightsOn(subscription, may)} stream=${stream} subscription=${subscription} />`}
+        ${may.consume && html`<${Section} title="Search" feed=${feed} body=${() => html`<${Matches} key=${feed.path} path=${feed.path} may=${may} />`} />`}
         <${Section} title="Bindings" feed=${feeds.bindings} body=${() => html`
             ${may.bind_to && html`<${NewBinding} vhost=${vhost} type="q" destination=${queue}><${Field} label="From exchange" name="source" required /><//>`}
             <${BindingTable} feed=${feeds.bindings} without=${['Goes to']} empty="No exchange is bound to this mailbox." />`} />
-        ${acts && html`<${Section} title="Actions" feed=${feed} body=${() => html`<${Actions} path=${feed.path} mailbox=${feed.value} may=${may} />`} />`}
+        ${acts && html`<${Section} title="Actions" feed=${feed}
+            body=${() => html`<${Actions} path=${feed.path} mailbox=${feed.value} may=${may} rewindable=${rewindable} />`} />`}
         ${destroys && html`<${Section} title="Danger zone" feed=${feed}
             body=${() => html`<${DestructiveActions} path=${feed.path} mailbox=${feed.value} may=${may} purgeable=${purgeable} deletable=${deletable} />`} />`}
         ${feeds.user.value?.admin && feeds.rights?.value && !acts && !destroys && html`<p class="empty">Actions need a permission on this mailbox,

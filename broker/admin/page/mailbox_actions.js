@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// The forms that publish, move and delete messages, and delete a mailbox. `may` is the reply of api/v1/rights.
+// The forms that publish, move, replay and delete messages, and delete a mailbox. `may` is the reply of api/v1/rights.
 import { Action } from './action.js';
 import { Choice, Field, Lines, pairsOf } from './fields.js';
-import { plural, queueText } from './format.js';
+import { plural, printable, queueText } from './format.js';
 import { html } from './html.js';
 import { leave } from './place.js';
 import { api, post, send } from './request.js';
@@ -53,7 +53,22 @@ async function remove(path) {
     leave({});
 }
 
-export const Actions = ({ path, mailbox, may }) => html`<div class="actions">
+// Returns the reply, or undefined if the user declines question(the dry run's reply).
+export async function postAfterDryRun(path, input, question) {
+    const preview = await post(path, { ...input, dry_run: true });
+    const lines = [question(preview), ...preview.notes ?? []].map(printable);
+    return window.confirm(lines.join('\n\n')) ? post(path, input) : undefined;
+}
+
+const replayText = r => `${plural(r.messages, 'message')}${r.starts_us ? ` from ${new Date(r.starts_us / 1000).toISOString()} on` : ''}`;
+
+async function rewind(path, { subscription, from }) {
+    const rewound = await postAfterDryRun(`${path}/rewind`, { subscription, from: from.trim() }, r => `Replay ${replayText(r)} to ${subscription}?`);
+    return rewound ? [`Replaying ${replayText(rewound)}.`, ...rewound.notes ?? []].join(' ') : '';
+}
+
+// rewindable: names of subscriptions
+export const Actions = ({ path, mailbox, may, rewindable }) => html`<div class="actions">
     ${may.publish && html`<${Action} title="Publish a message" label="Publish" run=${fields => publish(path, fields)}>
         <label>Body<textarea name="body" rows="2" /></label>
         <${Field} label="Key" name="key" />
@@ -64,6 +79,11 @@ export const Actions = ({ path, mailbox, may }) => html`<div class="actions">
         <${Field} label="Target" name="to" placeholder="where each one died" />
         <${Field} label="At most" name="most" type="number" min="1" max="100000" placeholder="100000" />
         <${Choice} label="Unverified origins" name="unverified" options=${[['', 'stay here'], ['ask', 'list them, then move']]} />
+    <//>`}
+    ${rewindable.length > 0 && html`<${Action} title="Rewind a subscription" label="Rewind" run=${fields => rewind(path, fields)}>
+        <p>Deliver retained messages again. You see their number first. "new" ends a replay.</p>
+        <${Choice} label="Subscription" name="subscription" options=${rewindable} />
+        <${Field} label="From" name="from" required placeholder="1h, first, an offset or 2026-01-31T12:00Z" />
     <//>`}
 </div>`;
 

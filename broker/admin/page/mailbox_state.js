@@ -70,6 +70,7 @@ export function subscriptionsOf(mailbox) {
         const parts = all.filter(s => s.name === name);
         const sums = counters.map(([field]) => [field, sum(parts, field)]);
         return { name, ...Object.fromEntries(sums), paused: parts.some(s => s.paused),
+            replaying: sum(parts, 'replaying'), replaySize: sum(parts, 'replay_size'),
             oldest: earliest(parts.map(s => s.oldest)), consumers: mergeConsumers(parts.flatMap(s => s.consumers)) };
     });
 }
@@ -98,7 +99,8 @@ const keyColumns = [
 ];
 
 const subscriptionColumns = (subscriptions, path, may) => [
-    ['Subscription', s => html`${s.name} ${s.paused && html`<span class="state">Paused</span>`}`, 'name'],
+    ['Subscription', s => html`${s.name} ${s.paused && html`<span class="state">Paused</span>`}${
+        s.replaying > 0 && html`<div class="quiet">Replay: ${brief(s.replaying)} of ${brief(s.replaySize)} left</div>`}`, 'name'],
     ...countersIn(subscriptions).map(([field, label]) => [label, s => brief(s[field]), 'number']),
     ['Oldest', s => since(s.oldest), 'number'],
     ['', s => rightsOn(s.name, may).manage && html`<${Action} label=${s.paused ? 'Resume' : 'Pause'}
@@ -173,7 +175,7 @@ const historyColumns = [
     ['Next offset', p => p.next_offset, 'number'],
     ['Readers', p => brief(p.readers), 'number'],
 ];
-const retains = mailbox => Boolean(mailbox?.stream || mailbox?.retain_ms || mailbox?.retain_bytes);
+export const retains = mailbox => Boolean(mailbox?.stream || mailbox?.retain_ms || mailbox?.retain_bytes);
 
 // The counts of a stream have its one partition's figures already.
 export const History = ({ feed }) => retains(feed.value) && !feed.value.stream && html`<${Section} title="History" feed=${feed}

@@ -139,13 +139,15 @@ function details(m) {
     return m.deaths.length ? html`<details><summary class="line"><${Text} text=${`Died ${death(m.deaths[0])}`} /></summary>${pairs}</details>` : pairs;
 }
 
+export const beginning = m => html`<div class=${m.deaths.length ? 'line' : ''}><${Text} text=${cut(m.body ?? 'Not text')} /></div>`;
+
 const columns = place => [
     ['Message', m => html`<a href=${link({ ...place, message: m.place })} title="Show the whole message">${number(m)}</a>`],
     ['State', state],
     ['Age', m => since(m.time), 'number'],
     ['Size', m => size(m.body_size), 'number'],
     ['Key and headers', details, 'name'],
-    ['Beginning', m => html`<div class=${m.deaths.length ? 'line' : ''}><${Text} text=${cut(m.body ?? 'Not text')} /></div>`, 'name'],
+    ['Beginning', beginning, 'name'],
 ];
 
 const List = ({ place, verb, page: { messages, next } }) => html`

@@ -145,7 +145,8 @@ class Api(harness.Case):
                                     ('exchanges', {}), ('exchanges', dict(mailbox=other))):
                 self.assertNotRegex(json.dumps(self.get(path, user, **arguments)), 'secret|hidden')
             for end, arguments in (('', {}), ('/explain', {}), ('/history', {}), ('/messages', {}),
-                                   ('/messages', dict(at='0-0-0')), ('/messages', dict(scheduled=1))):
+                                   ('/messages', dict(at='0-0-0')), ('/messages', dict(scheduled=1)),
+                                   ('/messages', dict(id='x'))):
                 self.assertEqual([self.ask(f'mailboxes/{name}{end}', user, **arguments)[0]
                                   for name in (own, other, 'vh.hidden.missing')], [200, 403, 403], end)
             for action in 'publish', 'purge', 'redrive', 'origins', 'pause', 'resume':
