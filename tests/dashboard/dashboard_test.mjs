@@ -58,7 +58,7 @@ async function aMailboxIsExplained(page) {
 async function aMailboxCanBeChanged(page) {
     await page.locator('.settings').filter({ hasText: /ttl\s*90m/ }).waitFor();
     await page.getByLabel('Body').fill('<b>one scone</b>');
-    await page.getByLabel('Key').fill('table-7');
+    await page.getByLabel('Key', { exact: true }).fill('table-7');
     await page.getByLabel('Headers').fill('note=<i>warm</i>');
     await press(page, 'Publish');
     await page.getByRole('row').filter({ hasText: /table-7.*note<i>warm<\/i>.*<b>one scone<\/b>/ }).waitFor();

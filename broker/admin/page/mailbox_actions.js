@@ -53,18 +53,19 @@ async function remove(path) {
     leave({});
 }
 
+export const withNotes = (text, { notes = [] }) => [text, ...notes.map(note => `${note[0].toUpperCase()}${note.slice(1)}.`)].join(' ');
+
 // Returns the reply, or undefined if the user declines question(the dry run's reply).
 export async function postAfterDryRun(path, input, question) {
     const preview = await post(path, { ...input, dry_run: true });
-    const lines = [question(preview), ...preview.notes ?? []].map(printable);
-    return window.confirm(lines.join('\n\n')) ? post(path, input) : undefined;
+    return window.confirm(printable(withNotes(question(preview), preview))) ? post(path, input) : undefined;
 }
 
 const replayText = r => `${plural(r.messages, 'message')}${r.starts_us ? ` from ${new Date(r.starts_us / 1000).toISOString()} on` : ''}`;
 
 async function rewind(path, { subscription, from }) {
     const rewound = await postAfterDryRun(`${path}/rewind`, { subscription, from: from.trim() }, r => `Replay ${replayText(r)} to ${subscription}?`);
-    return rewound ? [`Replaying ${replayText(rewound)}.`, ...rewound.notes ?? []].join(' ') : '';
+    return rewound ? withNotes(`Replaying ${replayText(rewound)}.`, rewound) : '';
 }
 
 // rewindable: names of subscriptions

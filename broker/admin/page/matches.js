@@ -4,7 +4,7 @@ import { Action } from './action.js';
 import { Check, Choice, Field } from './fields.js';
 import { count, plural, Text } from './format.js';
 import { Component, html } from './html.js';
-import { postAfterDryRun } from './mailbox_actions.js';
+import { postAfterDryRun, withNotes } from './mailbox_actions.js';
 import { beginning } from './messages.js';
 import { link, query } from './place.js';
 import { Warnings } from './price.js';
@@ -34,7 +34,7 @@ const columns = [
 ];
 
 const removedText = r => `${count(r.stored)} stored and ${plural(r.scheduled, 'scheduled message')}${
-    r.aside ? `, and ${count(r.aside)} in the aside` : ''}`;
+    r.aside ? `, and ${count(r.aside)} in the aside` : ''}${r.running ? ` (${count(r.running)} running, which may finish)` : ''}`;
 
 // props: path (of the mailbox), may (the reply of api/v1/rights)
 export class Matches extends Component {
@@ -52,7 +52,7 @@ export class Matches extends Component {
         if (!removed)
             return '';
         this.setState({ found: { messages: [], removed } });
-        return [`Removed ${removedText(removed)}.`, ...removed.notes ?? []].join(' ');
+        return withNotes(`Removed ${removedText(removed)}.`, removed);
     };
 
     render({ may }, { found, wanted }) {
