@@ -156,7 +156,7 @@ static struct mailbox_usage *usage_of(struct check *c, const char *address) {
 static void estimate_live(struct mailbox_usage *t, const struct partition_status *p, struct load *out) {
     uint64_t stored = t->mailbox.settings.durability == DURABILITY_NONE ? p->memory_bytes : p->disk_bytes;
     uint64_t others = stored - MIN(stored, p->bytes);
-    out->waiting = (struct amount){p->messages, p->bytes - p->uncounted_bytes, p->bytes};
+    out->waiting = (struct amount){p->messages - p->replayed, p->bytes - p->uncounted_bytes, p->bytes};
     out->later = p->scheduled ? (struct amount){p->scheduled, others, others} : (struct amount){0};
     out->retained.bytes = p->retained ? others : 0;
     t->has_live = t->is_estimated = true;

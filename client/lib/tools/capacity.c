@@ -25,28 +25,18 @@ static double scheduled_bytes(const struct capacity *c, const struct partition_s
     return MAX(bytes, 0);
 }
 
-/* During a rewind, a limit counts the other messages of the fullest subscription. */
-static uint64_t live_messages(const struct partition_status *p) {
-    uint64_t most = 0, replaying = 0;
-    for (size_t i = 0; i < p->subscriptions_count; i++) {
-        const struct subscription_status *q = p->subscriptions[i];
-        most = MAX(most + q->replaying, q->ready + q->leased + q->delayed + q->dying) - q->replaying;
-        replaying += q->replaying;
-    }
-    return replaying ? most : p->messages;
-}
-
 /* A limit may count only ready messages. Under drop-oldest, delayed and scheduled ones need capacity too,
  * because they push out the oldest when they are due. A leader does not report the size of delayed ones. */
 static struct quantity used(const struct capacity *c, const struct partition_status *p) {
     const struct mailbox_settings *s = &c->mailbox.settings;
     bool counts_later = !s->limit_ready || settings_drop_oldest(s);
-    uint64_t most = s->limit_ready ? 0 : live_messages(p);
+    uint64_t most = s->limit_ready ? 0 : p->messages - p->replayed;
     uint64_t bytes = p->bytes - p->uncounted_bytes;
     for (size_t i = 0; s->limit_ready && i < p->subscriptions_count; i++) {
         const struct subscription_status *q = p->subscriptions[i];
+        uint64_t ready = q->ready - MIN(q->ready, p->replayed);
         uint64_t delayed = counts_later ? q->delayed : 0;
-        most = MAX(most, q->ready + delayed + (settings_limit_dying(s) ? q->dying : 0));
+        most = MAX(most, ready + delayed + (settings_limit_dying(s) ? q->dying : 0));
         if (delayed)
             bytes = p->bytes;
     }

@@ -291,6 +291,8 @@ STORY(rewind, drop_oldest_takes_only_live_messages,
         PUBLISH(w, {0});
     world_turn(w);
     COUNTS(replaying, 10);
+    struct mailbox_stats all = world_totals(w);
+    cr_expect(all.replayed == 10 && all.bytes - all.uncounted_bytes < all.bytes / 4);
     COUNTS(dropped, 3);
 }
 
