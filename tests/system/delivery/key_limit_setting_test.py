@@ -73,8 +73,9 @@ class Ways(harness.Case):
         for node in source, *copies_of(self, source):
             listed = {m['name']: (m['key_limit'], m['route']) for m in node.json('mailbox list')['mailboxes']}
             self.assertEqual(listed, dict.fromkeys(WAYS, (4, 'key')))
+        source.cli('policy set limited ^none$ --key-limit 2')
         exported = source.cli('definitions export').stdout
-        self.assertNotRegex(source.cli('definitions apply - --dry-run', input=exported).stdout, 'update|create')
+        self.assertNotRegex(source.cli('definitions apply - --dry-run', input=exported).stdout, 'update|create|replace')
 
     def test_programs_still_start_after_a_change_and_do_not_undo_it(self):
         source = self.start(1, tls=True)['n1']
