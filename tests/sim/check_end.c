@@ -7,6 +7,7 @@
 
 #include "check.h"
 #include "mailbox/ledger.h"
+#include "support.h"
 
 struct partition *checker_leading_copy(struct sim *s, uint64_t partition) {
     struct partition *newest = NULL; /* a leader that is cut off does not learn of its successor */
@@ -135,7 +136,7 @@ bool checker_receipted_all_delivered(struct sim *s, char *reason, size_t size) {
 
 /* Every dead letter that its mailbox counted is stored in each target or in the aside, once. */
 void checker_dead_letters(struct sim *s) {
-    uint64_t dead = 0, stored = 0;
+    uint64_t dead = support_dead_letters(s), stored = 0;
     struct subscription_stats t;
     for (int i = 0; i < s->clients->boxes_count; i++) {
         struct box *b = &s->clients->boxes[i];

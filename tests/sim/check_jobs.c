@@ -4,6 +4,7 @@
 #include "base/check.h"
 #include "base/xalloc.h"
 #include "check.h"
+#include "support.h"
 
 static bool is_same(const struct stamp *a, const struct stamp *b) {
     return a->publisher == b->publisher && a->generation == b->generation && a->sequence == b->sequence &&
@@ -55,6 +56,8 @@ void jobs_committed(struct sim *s, uint64_t partition, const struct batch_header
     struct batch_attributes a;
     if (!attributes_read(m->attributes, &a))
         sim_violation(s, "honest", "p%d: a stored message has malformed attributes", (int)partition);
+    if (support_has(s, partition)) /* its jobs are cancelled and its ids are freed: see support_check.c */
+        return;
     if (l->dedup_window && a.id.size && !moved)
         check_id(s, partition, h->stamp, (uint8_t)a.id.data[0]);
     if (scheduled && moved) {

@@ -12,6 +12,7 @@
 #include "mailbox/ledger.h"
 #include "proto/batch_body.h"
 #include "readers.h"
+#include "support.h"
 
 struct stored_message {
     struct stored_key {
@@ -96,6 +97,8 @@ static uint64_t expected_start(struct sim *s, const struct partition *at, struct
 }
 
 void read_check_started(struct sim *s, const struct partition *at, const struct mailbox_effect *e) {
+    if (support_has(s, at->id))
+        return;
     for (struct sim_reader *r = s->readers->all; r < s->readers->all + SIM_READERS; r++) {
         struct reader_lane *lane = &r->lanes[at->number];
         uint64_t position = e->started.position;
@@ -152,7 +155,7 @@ void read_check_sent(struct process *from, const Mr__ShardDelivery *m) {
     if (b && b->merged)
         sim_count(s, is_readers_group(m->subscription) ? RARE_merged_read : RARE_merged_consumed);
     check_times(s, at, d);
-    if ((int64_t)d->skipped > 0)
+    if ((int64_t)d->skipped > 0 && !support_has(s, at->id))
         check_skipped(s, at, d);
 }
 

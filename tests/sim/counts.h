@@ -171,6 +171,13 @@
     X(vhost_limits)                                                                                          \
     X(vhosts_deleted)                                                                                        \
     X(owned_ended)                                                                                           \
+    X(removed)                                                                                               \
+    X(removed_running) /* a worker holds the message */                                                      \
+    X(cancelled)                                                                                             \
+    X(cancelled_too_late)                                                                                    \
+    X(replayed)                                                                                              \
+    X(replay_ended) /* by another rewind */                                                                  \
+    X(acked_after_rewind)                                                                                    \
     X(expired)                                                                                               \
     X(overflowed)                                                                                            \
     X(redeliveries)                                                                                          \
@@ -234,6 +241,7 @@
     X(delays_kept)                                                                                           \
     X(read_over_gap)                                                                                         \
     X(ids_kept)                                                                                              \
+    X(removals_kept) /* also cancels and an unfinished replay */                                             \
     X(superseded_site)                                                                                       \
     X(exported)                                                                                              \
     X(way_back)

@@ -18,6 +18,7 @@
 #include "moves.h"
 #include "readers.h"
 #include "sites.h"
+#include "support.h"
 #include "wire/loop.h"
 
 enum { FORM_US_MAX = 30000000, DRAIN_US_MAX = 120000000, PATIENCE_US = 5000000, POLL_US = 100000 };
@@ -141,6 +142,7 @@ void sim_end(struct sim *s) {
     for (int i = 0; i < s->processes_count; i++)
         process_free(&s->processes[i]);
     sites_free(s);
+    support_free(s);
     clients_free(s);
     branches_free(s);
     checker_free(s->checker);
@@ -186,6 +188,7 @@ static void run_faults(struct sim *s) {
     clients_start(s);
     late_start(s);
     tenant_start(s);
+    support_start(s);
     s->faults_started = true;
     faults_start(s);
     if (s->crashes)

@@ -13,6 +13,7 @@
 #include "readers.h"
 #include "shard/process.h"
 #include "sites.h"
+#include "support.h"
 
 enum { JOBS_CHECKPOINT_ENTRIES = 50 }; /* so that restarts read schedules and ids from checkpoints */
 
@@ -99,6 +100,8 @@ static void on_replica_effect(void *host, struct partition *at, const struct rep
 
 static void on_mailbox_effect(void *host, struct partition *at, const struct mailbox_effect *e) {
     if (e->type == MAILBOX_DELIVER)
+        support_check_sends(sim_world(), at->id, e);
+    if (e->type == MAILBOX_DELIVER)
         checker_deliver(process_at(host), at->id, e);
     else if (e->type == MAILBOX_ACTIVE)
         checker_active_consumer(process_at(host), at->id, e);
@@ -118,6 +121,8 @@ static size_t on_led(void *host, struct partition *at, uint64_t epoch, uint64_t 
 static void on_apply(void *host, struct partition *at, const struct entry *entry) {
     checker_partition_apply(process_at(host), at, entry);
     read_check_applies(sim_world(), at, entry);
+    if (sim_world()->support)
+        support_check_applies(sim_world(), at, entry);
     clocks_applies(process_at(host), at, entry);
     if (sim_world()->sites)
         sites_applies(process_at(host), at, entry);

@@ -11,6 +11,7 @@
 #include "cluster/sites.h"
 #include "copies.h"
 #include "readers.h"
+#include "support.h"
 
 enum {
     TICK_US = 10000,
@@ -224,7 +225,8 @@ static bool is_empty(struct sim *s, char *reason, size_t size) {
         if (!led || stats.messages || stats.scheduled)
             return false;
     }
-    return m && site_clients_done(s, reason, size) && sim_readers_done(s, reason, size);
+    return m && site_clients_done(s, reason, size) && sim_readers_done(s, reason, size) &&
+           support_done(s, reason, size);
 }
 
 /* ---- the seed ---- */
@@ -282,6 +284,8 @@ static void set_up(struct sim *s) {
 void sites_run(struct sim *s) {
     struct sites *t = s->sites;
     set_up(s);
+    if (support_before_episodes(s))
+        sites_await_following(s);
     do {
         if (t->backlog_is_due)
             sites_backlog_episode(s);
@@ -295,6 +299,7 @@ void sites_run(struct sim *s) {
     site_check_definitions(s, sites_metadata(s));
     t->steady_from = USEC_NEVER;
     site_clients_collect(s);
+    support_after_episodes(s);
     await(s, is_empty);
     site_check_end(s);
 }

@@ -36,6 +36,8 @@ bool sites_flip(struct process *p, bool hides_identifiers) {
     if (s->sites->generation) /* the ids of new partitions are too high for the inventories */
         aim = AIM_BATCH;
     struct spot spot;
+    if (s->support) /* nobody would recover its mailbox */
+        return false;
     if (s->now <= s->nodes[p->node].reads_fail_until) /* note_batch must read */
         return false;
     if (!p->up || !spot_choose(p, aim, &spot) || !damage_is_bearable(p, &spot))

@@ -6,6 +6,7 @@
 #include "cluster/sites.h"
 #include "damage.h"
 #include "sites.h"
+#include "support.h"
 
 enum {
     IN_FLIGHT_US = 100000,
@@ -98,6 +99,8 @@ static void note_report(struct sim *s, const Mr__SitePromotion *r) {
             p->affected[box] |= strcmp(r->affected[i], clients_box(s, box)->name) == 0;
         any |= p->affected[box] && box != BOX_MEMORY;
     }
+    for (size_t i = 0; s->support && i < r->n_affected; i++)
+        s->support->is_affected |= strcmp(r->affected[i], SUPPORT_MAILBOX) == 0;
     sim_count(s, any || !p->safe_point ? SITE_promoted_affected : SITE_promoted_whole);
     if (t->promotions_count > 1)
         sim_count(s, SITE_promoted_again);

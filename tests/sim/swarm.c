@@ -11,6 +11,7 @@
 #include "fanouts.h"
 #include "moves.h"
 #include "sites.h"
+#include "support.h"
 
 enum {
     BIG_OF_10000 = 200,       /* seeds of the theme `big` */
@@ -97,6 +98,10 @@ bool swarm_force(const char *theme) {
     }
     if (strcmp(theme, "fanouts") == 0) {
         fanouts_force();
+        return true;
+    }
+    if (strcmp(theme, "support") == 0) {
+        support_force();
         return true;
     }
     if (strcmp(theme, "copies") == 0) {
