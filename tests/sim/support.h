@@ -17,7 +17,7 @@ enum { SUPPORT_ORDERS_MAX = 1200, SUPPORT_REWINDS_MAX = 64, SUPPORT_WORKERS = 5 
 enum { TEAM_DEFAULT, TEAM_AUDIT, TEAM_LATE, TEAMS }; /* a team is a subscription with its workers */
 
 /* All times are simulated time; 0: never. */
-struct progress { /* of an order in one subscription */
+struct course { /* of an order in one subscription */
     usec_t sent_at;
     uint32_t number;    /* of the last delivery that a leader has sent */
     bool finished;      /* a worker has acked or rejected it at some time */
@@ -40,7 +40,7 @@ struct order { /* one message. Its payload has its number */
     usec_t removed_at, id_freed_at; /* when a call returned that has certainly done this */
     bool rejected_in_time;          /* before its removal: so it may become a dead letter */
     bool found;                     /* by the current call */
-    struct progress in[TEAMS];
+    struct course in[TEAMS];
 };
 
 enum errand_kind { ERRAND_NONE, ERRAND_SEARCH, ERRAND_PEEK, ERRAND_REMOVE, ERRAND_CANCEL, ERRAND_REWIND };

@@ -12,8 +12,7 @@
 #include "support.h"
 
 enum {
-    DUE_SLACK_US = 500000, /* between log time and the true time, and from a stamp to its commit */
-    PASSED_MAX = 9 * SUPPORT_BATCH_MAX * 2,
+    PASSED_MAX = 9 + SUPPORT_BATCH_MAX, /* a replay gets a tenth of the deliveries, between two batches */
     LATE_ACKS = 2 /* after each rewind */
 };
 
@@ -54,7 +53,7 @@ static bool is_being_removed(const struct support *u, const struct order *m) {
     const struct errand *e = &u->errand;
     if (!m->stored_at || !matches(e, m) || e->dry_run)
         return false;
-    return e->kind == ERRAND_REMOVE || (e->kind == ERRAND_CANCEL && (!m->placed_at || m->placed_at >= e->began_at));
+    return e->kind == ERRAND_REMOVE || (e->kind == ERRAND_CANCEL && !m->placed_at);
 }
 
 static bool may_be_removed(const struct support *u, const struct order *m) {
@@ -82,7 +81,7 @@ static int rewind_for(const struct support *u, int team, const struct order *m, 
 }
 
 static bool is_settled(const struct support *u, int team, const struct order *m) {
-    const struct progress *p = &m->in[team];
+    const struct course *p = &m->in[team];
     return p->ended_at && p->end.kind == SETTLE_ACK && rewind_for(u, team, m, p->decided_at) < 0;
 }
 
@@ -90,7 +89,7 @@ static bool is_settled(const struct support *u, int team, const struct order *m)
 
 static bool may_count(const struct support *u, const struct order *m) {
     for (int team = 0; team < TEAMS; team++) {
-        const struct progress *p = &m->in[team];
+        const struct course *p = &m->in[team];
         if (u->teams[team].wanted && !p->uncounted && !(m->removed_at && !p->sent_at))
             return true;
     }
@@ -223,7 +222,7 @@ static void check_turn(struct sim *s, int team, const struct order *m, uint64_t 
         return;
     }
     ORDERS_EACH(u, other) {
-        const struct progress *p = &other->in[team];
+        const struct course *p = &other->in[team];
         if (other->partition != m->partition || !p->owed || !p->ended_at || may_be_removed(u, other))
             continue;
         passes = true;
@@ -236,7 +235,7 @@ static void check_turn(struct sim *s, int team, const struct order *m, uint64_t 
 }
 
 static void check_sent(struct sim *s, int team, struct order *m, const struct mailbox_effect *e) {
-    struct progress *p = &m->in[team];
+    struct course *p = &m->in[team];
     sim_trace(s, "support: order %u is sent to %s as delivery %u", m->number, team_names[team],
               e->deliver.delivery_number);
     check_turn(s, team, m, e->deliver.epoch);
@@ -277,7 +276,7 @@ void support_check_read(struct sim *s, const Mr__Delivery *d) {
 
 void support_check_decided(struct sim *s, int team, struct order *m, const Mr__Settlement *item) {
     struct support *u = s->support;
-    struct progress *p = &m->in[team];
+    struct course *p = &m->in[team];
     if (item->kind != SETTLE_ACK && item->kind != SETTLE_REJECT)
         return;
     if (item->kind == SETTLE_ACK)
@@ -294,7 +293,7 @@ void support_check_decided(struct sim *s, int team, struct order *m, const Mr__S
 
 void support_check_settled(struct sim *s, int team, struct order *m, const Mr__Settlement *item,
                            usec_t decided_at, enum settle_result result) {
-    struct progress *p = &m->in[team];
+    struct course *p = &m->in[team];
     sim_trace(s, "support: delivery %u of order %u is settled in %s: kind %u, result %d", item->delivery_number,
               m->number, team_names[team], item->kind, (int)result);
     if (result == SETTLE_TOO_LATE || (item->kind != SETTLE_ACK && item->kind != SETTLE_REJECT))
@@ -391,28 +390,27 @@ static void removal_returns(struct sim *s) {
         sim_count(s, RARE_removed);
 }
 
-/* A job that is about to be due may be cancelled or promoted. Then the count tells which. */
+/* Only the count tells whether it has cancelled a job that was stored meanwhile. */
 static void cancel_returns(struct sim *s) {
     struct support *u = s->support;
     const struct errand *e = &u->errand;
     uint64_t least = 0, most = 0;
     ORDERS_EACH(u, m) {
-        if (m->stored_at && matches(e, m))
-            m->id_maybe_free = true;
-        most += m->stored_at && matches(e, m) && !m->placed_at && !m->removed_at;
+        if (!m->stored_at || !matches(e, m))
+            continue;
+        m->id_maybe_free |= e->count || e->count_is_partial;
+        most += !m->placed_at && !m->removed_at;
+        if (m->delay && m->placed_at >= e->began_at)
+            sim_count(s, RARE_cancelled_too_late);
     }
     ORDERS_EACH(u, m) {
         if (!m->stored_at || !matches(e, m) || m->placed_at || m->removed_at)
             continue;
-        bool is_far = s->now + DUE_SLACK_US < m->published_at + m->delay && s->resumed_at < m->published_at;
-        bool is_certain = e->count == most || (is_far && m->stored_at < e->began_at);
+        bool is_certain = e->count == most || m->stored_at < e->began_at;
         least += is_certain && !m->maybe_removed;
         if (is_certain)
             note_removed(s, m, !m->maybe_removed);
-        if (is_certain || e->count || e->count_is_partial)
-            m->maybe_removed = true;
-        else
-            sim_count(s, RARE_cancelled_too_late);
+        m->maybe_removed |= is_certain || e->count || e->count_is_partial;
     }
     check_count(s, least, most);
     if (e->count)
@@ -427,7 +425,7 @@ static void rewind_returns(struct sim *s) {
     r->returned_at = s->now;
     memcpy(u->teams[e->team].replay_epoch, e->epochs, sizeof e->epochs);
     ORDERS_EACH(u, m) {
-        struct progress *p = &m->in[e->team];
+        struct course *p = &m->in[e->team];
         if (m->offset < r->low && p->ended_at)
             p->used_rewinds = u->rewinds_count;
         if (m->offset < r->low && p->ended_at && p->owed)
@@ -461,7 +459,7 @@ void support_check_returns(struct sim *s) {
 
 static void check_arrived(struct sim *s, int team, const struct order *m) {
     const struct support *u = s->support;
-    const struct progress *p = &m->in[team];
+    const struct course *p = &m->in[team];
     if (!m->stored_at || m->maybe_removed)
         return;
     REQUIRE_OF(m, s, m->placed_at, "spared", "is never promoted");
