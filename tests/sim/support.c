@@ -225,7 +225,8 @@ bool support_before_episodes(struct sim *s) {
     u->is_closing = true;
     await_rest(s);
     u->workers_rest = true;
-    support_operator_begin(s, (struct errand){.kind = ERRAND_REWIND, .from = FROM_FIRST});
+    if (settings_retain(&u->settings))
+        support_operator_begin(s, (struct errand){.kind = ERRAND_REWIND, .from = FROM_FIRST});
     await_rest(s);
     u->is_paused = true;
     u->paused_at = s->now;

@@ -108,7 +108,8 @@ static void on_frame(struct session *c, const struct frame *frame) {
         on_failure(s, m);
         return;
     }
-    if (u->errand.kind != ERRAND_PEEK && s->level < GATE_SINGLE_MESSAGES && s->swarm.older_level)
+    bool changes = u->errand.kind != ERRAND_PEEK && u->errand.kind != ERRAND_SEARCH;
+    if (changes && s->level < GATE_SINGLE_MESSAGES && s->swarm.older_level)
         sim_violation(s, "agreement", "errand %d is done at release level %u", (int)u->errand.kind, s->level);
     for (size_t i = 0; i < m->n_peeked; i++)
         support_check_found(s, m->peeked[i]);
@@ -178,6 +179,8 @@ static struct errand draw_rewind(struct sim *s) {
     e.from = (enum subscription_from)rng_below(&u->rng, FROM_TIME + 1);
     if (e.from == FROM_OFFSET && (u->settings.partitions > 1 || !start->placed_at))
         e.from = FROM_FIRST;
+    if (!settings_retain(&u->settings))
+        e.from = FROM_NEW;
     if (e.from == FROM_OFFSET)
         e.value = start->offset;
     if (e.from == FROM_TIME)
