@@ -10,6 +10,7 @@
 #include "base/minmax.h"
 #include "base/xalloc.h"
 #include "mailbox/ledger.h"
+#include "testing/mutation.h"
 
 struct dead_letter *dead_letter_find(const struct ledger *l, uint64_t intent) {
     struct dead_letter *d;
@@ -81,7 +82,7 @@ void dead_letters_apply_dying(struct ledger *l, const struct entry *e, struct le
         struct subscription *s = ledger_subscription_by_id(l, in.range.subscription);
         uint64_t end = MIN(in.range.end, l->next_offset), stop, run;
         struct returned history;
-        if (s)
+        if (s && !MUTATED(removed_dies))
             removal_settle(l, s, in.range.first, end, changes);
         for (uint64_t at = in.range.first; s && ranges_gap(&s->settled, &at, end, &stop); at = run) {
             run = returned_run(s, at, stop, &history);

@@ -4,6 +4,7 @@
 #include "base/check.h"
 #include "base/minmax.h"
 #include "mailbox/ledger.h"
+#include "testing/mutation.h"
 
 void removal_settle(struct ledger *l, struct subscription *s, uint64_t first, uint64_t end,
                     struct ledger_changes *changes) {
@@ -24,7 +25,7 @@ static void remove_stored(struct ledger *l, uint64_t offset, const struct ranges
                           struct ledger_changes *changes) {
     if (!batches_at(&l->batches, offset))
         return;
-    ranges_add(&l->removed, offset, offset + 1);
+    ranges_add(&l->removed, offset, offset + 1 + (MUTATED(removes_neighbour) && batches_at(&l->batches, offset + 1)));
     for (size_t i = 0; i < l->subscriptions_count; i++)
         if (!ranges_has(holding, l->subscriptions[i]->id))
             removal_settle(l, l->subscriptions[i], offset, offset + 1, changes);

@@ -5,6 +5,7 @@
  */
 #include "base/minmax.h"
 #include "mailbox/ledger.h"
+#include "testing/mutation.h"
 
 uint64_t replay_run(const struct subscription *s, uint64_t offset, uint64_t end, uint64_t *mark) {
     const struct range *r = s->replayed.total ? ranges_from(&s->replayed, offset) : NULL;
@@ -35,7 +36,8 @@ struct ranges replay_candidates(const struct ledger *l, const struct subscriptio
     for (uint64_t at = first, stop; ranges_gap(&s->settled, &at, l->next_offset, &stop); at = stop)
         ranges_clear(&out, at, stop);
     for (const struct range *r = ranges_from(&l->removed, first); r; r = ranges_from(&l->removed, r->end))
-        ranges_clear(&out, r->first, r->end);
+        if (!MUTATED(removed_replayed))
+            ranges_clear(&out, r->first, r->end);
     return out;
 }
 
@@ -45,10 +47,11 @@ static void unsettle(struct ledger *l, struct subscription *s, uint64_t first, u
         s->absent += s->start - first;
         s->start = first;
     }
-    s->replays += end - first;
+    s->replays += MUTATED(replay_uncounted) ? 0 : end - first;
     ranges_clear(&s->settled, first, end);
     ranges_set(&s->replayed, first, end, (struct range_value){.a = REPLAY_REWOUND + (uint64_t)s->top_number});
-    returned_set(s, first, end, (struct returned){.number = s->top_number + 1, .due = stamp, .seen = true});
+    uint32_t number = MUTATED(replay_keeps_number) ? 1 : s->top_number + 1;
+    returned_set(s, first, end, (struct returned){.number = number, .due = stamp, .seen = true});
     struct stored_batch *b = batches_from(&l->batches, first);
     for (; b && b->base < end; b = batches_next(&l->batches, b)) {
         bool is_whole = first <= b->base && batch_end(b) <= end;

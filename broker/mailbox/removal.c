@@ -29,7 +29,7 @@ struct mailbox_peeked mailbox_search(const struct mailbox *m, bool scheduled, ui
 
 bool mailbox_hides(const struct mailbox *m, bool scheduled, uint64_t number) {
     const struct ranges *hidden = scheduled ? &m->ledger.schedule.cancelled : &m->ledger.removed;
-    return hidden->total && ranges_has(hidden, number);
+    return hidden->total && ranges_has(hidden, number) && !MUTATED(removed_found);
 }
 
 bool mailbox_keeps(const struct mailbox *m, struct match match) {
@@ -92,7 +92,7 @@ static void propose_removal(struct dispatcher *d, struct encoder *entry, struct 
                             uint64_t reported) {
     if (!entry->size)
         entry_encode_removed(entry, (struct entry_removed){REMOVED_HELD, 0});
-    if (freed_id.size) {
+    if (freed_id.size && !MUTATED(id_not_freed)) {
         struct id_hash hash = id_freed(freed_id);
         entry_encode_removed(entry, (struct entry_removed){REMOVED_ID, hash.low, hash.high});
     }
@@ -138,7 +138,8 @@ enum err mailbox_cancel(struct mailbox *m, struct batch_string id, struct remove
     size_t taken = 0;
     for (uint64_t number; taken < CANCELS_MAX && (number = (uint64_t)ids_take(&index->numbers, hash));
          taken++)
-        out->messages += !ranges_has(&index->gone, number) && scheduler_cancel(d, number, &entry);
+        if (!ranges_has(&index->gone, number) || MUTATED(cancel_counts_promoted))
+            out->messages += scheduler_cancel(d, number, &entry);
     out->is_partial = taken == CANCELS_MAX;
     propose_removal(d, &entry, out->messages ? id : (struct batch_string){0}, 0);
     return ERR_OK;

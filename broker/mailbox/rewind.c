@@ -65,10 +65,10 @@ enum err mailbox_rewind(struct mailbox *m, const struct rewind *in, struct rewou
         return ERR_BUSY;
     turn_propose_all(d);
     describe(q, entry.first, out);
-    bool is_repeat = in->id && in->id == q->subscription->rewind_id;
+    bool is_repeat = in->id && in->id == q->subscription->rewind_id && !MUTATED(rewind_repeated);
     if (is_repeat)
         out->messages = q->subscription->rewind_size;
-    if (out->ended && !in->dry_run)
+    if (out->ended && !in->dry_run && !MUTATED(replay_not_ended))
         purge_replay(d, q->id, entry.first);
     entry.subscription = in->dry_run || is_repeat ? 0 : q->id;
     entry.size = out->messages;

@@ -140,6 +140,36 @@
     X(owner_ignored, "a temporary mailbox stays while its owner is attached: it is deleted while in use") \
     X(earlier_run_ends_owner, "only a later run of its node ends an owner: its mailbox is deleted while in use") \
     X(memory_ignored, "publishes are refused at the memory limit: a node grows without bound") \
+    /* searches, removals and rewinds */ \
+    X(removed_retried, "a removed message ends when its holder returns it: it is retried") \
+    X(removed_dies, "a removed message ends when its holder rejects it: it becomes a dead letter") \
+    X(removed_subscribed, "a new subscription leaves removed messages out: it gets them") \
+    X(removed_not_in_checkpoint, "a checkpoint has the marks of removed messages: a restart brings them back") \
+    X(removes_neighbour, "a removal marks only the messages that it names: the next one goes too") \
+    X(removed_replayed, "a rewind leaves removed messages out: they are delivered again") \
+    X(removed_found, "searches and peeks leave removed and cancelled messages out: they still show") \
+    X(removed_read, "a reader's run ends before a removed message: the reader gets that message") \
+    X(cancelled_promoted, "a move leaves cancelled jobs out: they are delivered") \
+    X(cancels_not_inherited, "a new leader knows the cancelled jobs: a failover brings them back") \
+    X(cancel_counts_promoted, "a cancel counts no job that is promoted: it reports one that is delivered") \
+    X(cancel_before_index, "a cancel waits until the index is complete: it misses jobs") \
+    X(prefix_matches, "a search compares whole ids and keys: a removal takes other messages too") \
+    X(dry_run_removes, "a dry run only counts: it removes the messages") \
+    X(search_ends_early, "a page that ends at a batch on disk asks for another one: the search misses messages") \
+    X(removal_unconfirmed, "a removal is answered after its commit: its messages come back") \
+    X(key_frees_id, "removing by key frees no id: a publisher's retry is stored") \
+    X(id_not_freed, "removing or cancelling by id frees the id: the job cannot be scheduled again") \
+    X(replay_keeps_number, "a replayed message has a new delivery number: a late ack settles it") \
+    X(rewind_repeated, "a repeated request rewinds once: messages are replayed twice") \
+    X(replay_not_ended, "a rewind ends the replay before its start: that replay goes on") \
+    X(replay_uncounted, "replayed messages count as published again: the counters do not add up") \
+    X(replay_expires, "replayed messages do not expire: a replay of old messages delivers nothing") \
+    X(replay_fills_limit, "replayed messages do not count against limits: live ones are refused or dropped") \
+    X(replay_overflows, "drop-oldest passes over replayed messages: a replay loses them") \
+    X(replay_starves, "a replay gets a share of the deliveries: it waits as long as live messages do") \
+    X(replay_behind_live, "with exclusive dispatch, a replay goes first: later messages pass it") \
+    X(replay_not_in_lines, "a rewind makes the lines of the keys anew: its messages wait for ever") \
+    X(history_is_live, "a new subscription replays the settled messages: they expire, and fill the limit") \
     /* damage */ \
     X(damaged_counts, "a damaged replica promises nothing and counts toward no majority: messages with a receipt are lost") \
     X(damage_unmarked, "damage is remembered after a restart: an incomplete log looks complete and leads") \

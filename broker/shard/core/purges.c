@@ -4,6 +4,7 @@
 #include "base/level.h"
 #include "base/xalloc.h"
 #include "shard/core/peek.h"
+#include "testing/mutation.h"
 
 enum { PURGES_MAX = 4096 };
 
@@ -92,7 +93,7 @@ void purges_reply(struct shard_link *l) {
             p->index = last_entry_of_purge(h->partition);
             p->purged = mailbox_purged(h->partition->mailbox);
         }
-        if (leads && h->partition->log->applied < p->index)
+        if (leads && h->partition->log->applied < p->index && !MUTATED(removal_unconfirmed))
             l->purges[left++] = *p;
         else
             reply(l, p, leads ? ERR_OK : ERR_NOT_LEADER);

@@ -17,6 +17,7 @@
 #include "proto/batch_body.h"
 #include "shard/core/peek.h"
 #include "shard/core/purges.h"
+#include "testing/mutation.h"
 
 enum {
     PAGE_BYTES = 2 << 20,
@@ -46,6 +47,8 @@ void search_free(struct search *s) {
 /* ---- comparing ---- */
 
 static bool equals(struct batch_string has, ProtobufCBinaryData wanted) {
+    if (MUTATED(prefix_matches))
+        has.size = MIN(has.size, wanted.len);
     return has.size == wanted.len && memcmp(has.data, wanted.data, wanted.len) == 0;
 }
 
@@ -120,7 +123,9 @@ static enum err remove_matches(struct hosted_partition *h, struct search *s) {
     if (s->expires && s->expires <= now)
         return ERR_UNAVAILABLE;
     struct batch_string id = {(const char *)s->what->id.data, s->what->id.len};
-    const struct removal in = {s->matches, s->count, id, s->what->dry_run};
+    if (MUTATED(key_frees_id) && !id.size) /* the simulator's keys are also ids */
+        id = (struct batch_string){(const char *)s->what->key.data, s->what->key.len};
+    const struct removal in = {s->matches, s->count, id, s->what->dry_run && !MUTATED(dry_run_removes)};
     enum err code =
         mailbox_remove(h->partition->mailbox, &in, &s->removed, now, &h->partition->mailbox_effects);
     if (s->removed.is_partial) { /* the same page again */
@@ -152,7 +157,7 @@ static bool compare_page(struct hosted_partition *h, struct peek *p, const struc
         s->at.next = place_after(s, &p->run);
         s->at.position = 0;
     }
-    s->has_ended = !p->run.count;
+    s->has_ended = !p->run.count || MUTATED(search_ends_early);
     peek_reply(h->shard, p, s->removes ? remove_matches(h, s) : ERR_OK);
     return true;
 }
