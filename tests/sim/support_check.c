@@ -484,6 +484,7 @@ static bool is_drained(struct sim *s, int team, struct subscription_stats *sum) 
         if (t.ready + t.leased + t.delayed + t.dying + stored.scheduled + stored.messages)
             return false;
         sum->acked += t.acked;
+        sum->dropped += t.dropped;
         sum->expired += t.expired;
     }
     return true;
@@ -502,7 +503,8 @@ bool support_check_drained(struct sim *s, char *reason, size_t size) {
         ORDERS_EACH(u, m) {
             check_arrived(s, team, m);
         }
-        REQUIRE(s, sum.acked >= t->acks_done && sum.acked <= t->acks_sent, "conserved",
+        /* Drop-oldest may take a message whose ack is on its way into the log. */
+        REQUIRE(s, sum.acked + sum.dropped >= t->acks_done && sum.acked <= t->acks_sent, "conserved",
                 "%s counts %" PRIu64 " acks, but its workers know of %" PRIu64 " to %" PRIu64, team_names[team],
                 sum.acked, t->acks_done, t->acks_sent);
         REQUIRE(s, u->settings.ttl || !sum.expired, "conserved", "%s counts expired messages", team_names[team]);
