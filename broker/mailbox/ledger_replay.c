@@ -7,6 +7,8 @@
 #include "mailbox/ledger.h"
 #include "testing/mutation.h"
 
+enum { PAST_NUMBERS_MAX = 1000000 }; /* above the delivery numbers that no checkpoint has recorded */
+
 uint64_t replay_run(const struct subscription *s, uint64_t offset, uint64_t end, uint64_t *mark) {
     const struct range *r = s->replayed.total ? ranges_from(&s->replayed, offset) : NULL;
     bool is_replayed = r && r->first <= offset;
@@ -85,5 +87,5 @@ void replay_forget_past(struct ledger *l) {
     if (l->stored_messages < l->next_offset)
         l->deleted_until = b ? MAX(batch_stamp_near(&l->batches, b, b->base) - 1, 0) : l->last_stamp;
     for (size_t i = 0; i < l->subscriptions_count; i++)
-        l->subscriptions[i]->top_number = 0;
+        l->subscriptions[i]->top_number = l->next_offset ? PAST_NUMBERS_MAX : 0;
 }

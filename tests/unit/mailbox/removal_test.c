@@ -269,6 +269,23 @@ STORY(rewind, settled_messages_come_again_and_a_late_ack_settles_nothing, RETAIN
     COUNTS(published, 5);
 }
 
+STORY(rewind, an_ack_from_before_the_upgrade_settles_nothing,
+      WORLD(.level = LEVEL_OLDEST, .settings = {.retain_time = HOUR})) {
+    PUBLISH(w, {0});
+    world_attach(w, 'A', 1);
+    world_settle(w, 'A', SETTLE_RELEASE, 0, 1, 0);
+    world_turn(w);
+    world_credit(w, 'A', 1);
+    world_settle(w, 'A', SETTLE_ACK, 0, 1, 1);
+    world_turn(w);
+    mailbox_use_level(w->leader, RELEASE_LEVEL);
+    rewind_to(w, 0);
+    world_credit(w, 'A', 1);
+    world_settle(w, 'A', SETTLE_ACK, 0, 1, 1);
+    world_turn(w);
+    COUNTS(replaying, 1);
+}
+
 STORY(rewind, a_replay_neither_expires_nor_fills_the_mailbox, RETAINING(.max_messages = 2, .ttl = HOUR)) {
     make_history(w, 10);
     world_wait(w, 2 * HOUR);
