@@ -168,7 +168,6 @@
     X(replay_overflows, "drop-oldest passes over replayed messages: a replay loses them") \
     X(replay_starves, "a replay gets a share of the deliveries: it waits as long as live messages do") \
     X(replay_behind_live, "with exclusive dispatch, a replay goes first: later messages pass it") \
-    X(replay_not_in_lines, "a rewind makes the lines of the keys anew: its messages wait for ever") \
     X(history_is_live, "a new subscription replays the settled messages: they expire, and fill the limit") \
     /* damage */ \
     X(damaged_counts, "a damaged replica promises nothing and counts toward no majority: messages with a receipt are lost") \

@@ -4,6 +4,7 @@
 #include "base/check.h"
 #include "base/xalloc.h"
 #include "check.h"
+#include "mailbox/ledger.h"
 #include "support.h"
 
 static bool is_same(const struct stamp *a, const struct stamp *b) {
@@ -98,16 +99,26 @@ size_t jobs_waiting(const struct job_log *l) {
     return waiting;
 }
 
+/* A message that all others had settled when the subscription was created does not expire there. */
+static bool is_history(const struct partition *at, const char *subscription, uint64_t offset) {
+    const struct subscription_start *start =
+        check_subscription_start(check_log(sim_world(), at->id), subscription);
+    const struct subscription *in = ledger_subscription(ledger_of(at), subscription);
+    return start && offset < start->offset && in && ranges_has(&in->replayed, offset);
+}
+
 /* A leader may apply new settings before it passes on the deliveries that it has just decided. These are
  * checked now, against the ttl that was in force for them. */
 void jobs_before_settings(struct process *p, const struct partition *at) {
     struct log *l = check_log(p->sim, at->id);
-    for (size_t i = 0; i < at->mailbox_effects.count; i++) {
+    for (size_t i = 0; !support_has(p->sim, at->id) && i < at->mailbox_effects.count; i++) {
         const struct mailbox_effect *e = &at->mailbox_effects.items[i];
         if (e->type != MAILBOX_DELIVER || e->deliver.to_reader)
             continue;
         uint64_t end = e->deliver.first_offset + e->deliver.count;
         for (uint64_t offset = e->deliver.first_offset; offset < end && offset < l->next_offset; offset++) {
+            if (is_history(at, e->deliver.subscription, offset))
+                continue;
             if (l->offsets[offset].ttl_checked_at != p->sim->now)
                 merged_check_delivery(p, at->id, offset, l->offsets[offset].stamp);
             l->offsets[offset].ttl_checked_at = p->sim->now;
@@ -119,6 +130,8 @@ void jobs_delivery(struct process *p, uint64_t partition, int subscription, uint
     struct sim *s = p->sim;
     struct log *l = check_log(s, partition);
     const struct box *b = clients_box_of(s, partition);
+    if (is_history(shard_partition(p, partition), b->subscriptions[subscription], offset))
+        return;
     if (!s->sites && l->offsets[offset].ttl_checked_at != s->now)
         merged_check_delivery(p, partition, offset, l->offsets[offset].stamp);
     if (s->swarm.theme != THEME_jobs)

@@ -40,6 +40,11 @@ void support_session_start(struct sim *s, struct session *c, const struct sessio
     session_start(c, s, calls, owner);
 }
 
+void support_move_on(struct session *c) {
+    session_close(c);
+    session_advance(c);
+}
+
 /* ---- the mailbox ---- */
 
 static void draw_dispatch(const struct sim *s, struct support *u) {
@@ -53,7 +58,7 @@ static void draw_dispatch(const struct sim *s, struct support *u) {
         to->ordered_keys = true;
     else if (kind == 3 && !s->swarm.older_level)
         to->key_limit = 2;
-    else if (kind < 6)
+    if (!settings_by_key(to) && sim_chance(&u->rng, 4000))
         to->priorities = 3;
     settings_imply_route(to);
 }

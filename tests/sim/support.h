@@ -109,6 +109,7 @@ uint64_t support_dead_letters(struct sim *s);
 bool support_before_episodes(struct sim *s);
 void support_after_episodes(struct sim *s);
 void support_session_start(struct sim *s, struct session *c, const struct session_calls *calls, void *owner);
+void support_move_on(struct session *c); /* to the next gateway */
 ProtobufCBinaryData support_text(unsigned id_or_key);
 
 /* ---- support_clients.c ---- */

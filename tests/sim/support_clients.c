@@ -46,6 +46,7 @@ struct worker { /* or the reader */
 
 struct support_clients {
     struct session publisher;
+    bool is_at_standby;
     struct outbox outboxes[SUPPORT_PARTITIONS_MAX];
     usec_t publish_at, resumed_at, reads_until, break_until;
     struct worker workers[SUPPORT_WORKERS], reader;
@@ -124,6 +125,7 @@ static void on_refused(struct sim *s, uint32_t partition, const Mr__Refused *r) 
     sim_trace(s, "support: order %u is refused: %s", o->first->number, r->text);
     o->request = 0;
     o->retry_at = s->now + (r->code == ERR_FULL ? FULL_RETRY_US : RETRY_US);
+    s->support->clients->is_at_standby |= r->code == ERR_SITE;
     if (r->code == ERR_FULL)
         support_check_full(s, partition, o->sent_at);
     if (r->code == ERR_FORGOTTEN || r->code == ERR_OUT_OF_ORDER)
@@ -160,6 +162,9 @@ static void tick_publisher(struct sim *s) {
     for (int i = 0; c->resumed_at != s->resumed_at && i < SUPPORT_PARTITIONS_MAX; i++)
         new_producer(u, &c->outboxes[i]); /* the old one may have expired during the suspension */
     c->resumed_at = s->resumed_at;
+    if (c->is_at_standby)
+        support_move_on(&c->publisher);
+    c->is_at_standby = false;
     if (!c->publisher.open)
         return;
     if (!u->is_closing && s->now >= c->publish_at)
@@ -321,8 +326,7 @@ static void on_frame(struct session *c, const struct frame *frame) {
     } else if (frame->type == FRAME_SETTLED) {
         on_settled(s, w, frame_read_settled(c->link, frame));
     } else if (frame->type == FRAME_CONSUMER_END || frame->type == FRAME_FAIL) {
-        session_close(c);
-        session_advance(c);
+        support_move_on(c);
         w->retry_at = s->now + RETRY_US;
     }
 }

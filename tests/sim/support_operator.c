@@ -94,6 +94,8 @@ static void on_failure(struct sim *s, const Mr__Response *m) {
         sim_violation(s, "live", "errand %d is refused for good: %s", (int)u->errand.kind, m->text);
     u->errand.count_is_partial = true;
     u->operator->next_at = s->now + RETRY_US;
+    if (m->code == ERR_SITE)
+        support_move_on(&u->operator->session);
 }
 
 static void on_frame(struct session *c, const struct frame *frame) {
