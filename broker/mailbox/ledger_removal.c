@@ -25,7 +25,8 @@ static void remove_stored(struct ledger *l, uint64_t offset, const struct ranges
                           struct ledger_changes *changes) {
     if (!batches_at(&l->batches, offset))
         return;
-    ranges_add(&l->removed, offset, offset + 1 + (MUTATED(removes_neighbour) && batches_at(&l->batches, offset + 1)));
+    ranges_add(&l->removed, offset,
+               offset + 1 + (MUTATED(removes_neighbour) && batches_at(&l->batches, offset + 1)));
     for (size_t i = 0; i < l->subscriptions_count; i++)
         if (!ranges_has(holding, l->subscriptions[i]->id))
             removal_settle(l, l->subscriptions[i], offset, offset + 1, changes);

@@ -13,7 +13,7 @@
 
 enum {
     PASSED_MAX = 9 + SUPPORT_BATCH_MAX, /* a replay gets a tenth of the deliveries, between two batches */
-    LATE_ACKS = 2 /* after each rewind */
+    LATE_ACKS = 2                       /* after each rewind */
 };
 
 /* False if the mailbox may have lost entries, as its durability or the faults allow. */
@@ -75,7 +75,8 @@ static bool is_kept_since(const struct support *u, const struct order *m, usec_t
 /* The first rewind that may bring the order back after a settlement of that time; -1: there is none. */
 static int rewind_for(const struct support *u, int team, const struct order *m, usec_t decided_at) {
     for (int i = m->in[team].used_rewinds; i < u->rewinds_count; i++)
-        if (u->rewinds[i].team == team && m->offset >= u->rewinds[i].low && u->rewinds[i].returned_at >= decided_at)
+        if (u->rewinds[i].team == team && m->offset >= u->rewinds[i].low &&
+            u->rewinds[i].returned_at >= decided_at)
             return i;
     return -1;
 }
@@ -125,7 +126,8 @@ static void check_new_id(struct sim *s, const struct order *m) {
                           (u->errand.kind == ERRAND_REMOVE || u->errand.kind == ERRAND_CANCEL);
     for (const struct order *other = u->orders; other < m; other++)
         if (is_same_id(other, m))
-            REQUIRE_OF(m, s, other->id_maybe_free || is_being_freed, "freed", "is stored, but its id is taken");
+            REQUIRE_OF(m, s, other->id_maybe_free || is_being_freed, "freed",
+                       "is stored, but its id is taken");
 }
 
 void support_check_known(struct sim *s, const struct order *m) {
@@ -269,7 +271,8 @@ void support_check_read(struct sim *s, const Mr__Delivery *d) {
         return;
     REQUIRE(s, !d->overtaken, "read", "the reader is overtaken, although retention keeps everything");
     ORDERS_EACH(u, m) {
-        if (m->partition == d->partition && m->offset < d->first_offset && m->offset >= d->first_offset - d->skipped)
+        if (m->partition == d->partition && m->offset < d->first_offset &&
+            m->offset >= d->first_offset - d->skipped)
             REQUIRE_OF(m, s, may_be_removed(u, m), "spared", "is skipped by the reader");
     }
 }
@@ -294,8 +297,8 @@ void support_check_decided(struct sim *s, int team, struct order *m, const Mr__S
 void support_check_settled(struct sim *s, int team, struct order *m, const Mr__Settlement *item,
                            usec_t decided_at, enum settle_result result) {
     struct course *p = &m->in[team];
-    sim_trace(s, "support: delivery %u of order %u is settled in %s: kind %u, result %d", item->delivery_number,
-              m->number, team_names[team], item->kind, (int)result);
+    sim_trace(s, "support: delivery %u of order %u is settled in %s: kind %u, result %d",
+              item->delivery_number, m->number, team_names[team], item->kind, (int)result);
     if (result == SETTLE_TOO_LATE || (item->kind != SETTLE_ACK && item->kind != SETTLE_REJECT))
         return;
     p->uncounted |= item->kind == SETTLE_ACK && result == SETTLE_DONE;
@@ -322,8 +325,8 @@ void support_check_late_ack(struct sim *s, const struct order *m, enum settle_re
 void support_check_begins(struct sim *s) {
     struct support *u = s->support;
     struct errand *e = &u->errand;
-    sim_trace(s, "support: errand %d begins: id %u, key %u, %s from %d/%" PRIu64 "%s", (int)e->kind, e->id, e->key,
-              team_names[e->team], (int)e->from, e->value, e->dry_run ? ", dry run" : "");
+    sim_trace(s, "support: errand %d begins: id %u, key %u, %s from %d/%" PRIu64 "%s", (int)e->kind, e->id,
+              e->key, team_names[e->team], (int)e->from, e->value, e->dry_run ? ", dry run" : "");
     e->began_at = s->now;
     for (uint32_t i = 0; !s->sites && i < u->settings.partitions; i++)
         e->epochs[i] = check_log(s, u->first_partition + i)->active_epoch;
@@ -349,8 +352,8 @@ void support_check_found(struct sim *s, const Mr__PeekedMessage *found) {
 static void check_count(struct sim *s, uint64_t least, uint64_t most) {
     const struct errand *e = &s->support->errand;
     REQUIRE(s, e->count <= most && (e->count >= least || e->count_is_partial), "counted",
-            "errand %d counts %" PRIu64 " orders, expected %" PRIu64 " to %" PRIu64, (int)e->kind, e->count, least,
-            most);
+            "errand %d counts %" PRIu64 " orders, expected %" PRIu64 " to %" PRIu64, (int)e->kind, e->count,
+            least, most);
 }
 
 static void search_returns(struct sim *s) {
@@ -444,7 +447,8 @@ static void rewind_returns(struct sim *s) {
 
 void support_check_returns(struct sim *s) {
     const struct errand *e = &s->support->errand;
-    sim_trace(s, "support: the errand returns %" PRIu64 "%s", e->count, e->count_is_partial ? " or more" : "");
+    sim_trace(s, "support: the errand returns %" PRIu64 "%s", e->count,
+              e->count_is_partial ? " or more" : "");
     if (e->kind == ERRAND_SEARCH)
         search_returns(s);
     else if (e->kind == ERRAND_REMOVE)
@@ -505,9 +509,10 @@ bool support_check_drained(struct sim *s, char *reason, size_t size) {
         }
         /* Drop-oldest may take a message whose ack is on its way into the log. */
         REQUIRE(s, sum.acked + sum.dropped >= t->acks_done && sum.acked <= t->acks_sent, "conserved",
-                "%s counts %" PRIu64 " acks, but its workers know of %" PRIu64 " to %" PRIu64, team_names[team],
-                sum.acked, t->acks_done, t->acks_sent);
-        REQUIRE(s, u->settings.ttl || !sum.expired, "conserved", "%s counts expired messages", team_names[team]);
+                "%s counts %" PRIu64 " acks, but its workers know of %" PRIu64 " to %" PRIu64,
+                team_names[team], sum.acked, t->acks_done, t->acks_sent);
+        REQUIRE(s, u->settings.ttl || !sum.expired, "conserved", "%s counts expired messages",
+                team_names[team]);
     }
     return true;
 }

@@ -221,7 +221,10 @@ static void decide(struct sim *s, const struct worker *w, struct chore *t) {
     struct support *u = s->support;
     bool is_failing = t->order->maybe_removed && sim_chance(&u->rng, 6000);
     uint64_t dice = u->is_closing ? 100 : rng_below(&u->rng, is_failing ? 10 : 100);
-    t->item.kind = dice < 5 ? SETTLE_NACK : dice < 8 ? SETTLE_RELEASE : dice < 10 ? SETTLE_REJECT : SETTLE_ACK;
+    t->item.kind = dice < 5    ? SETTLE_NACK
+                   : dice < 8  ? SETTLE_RELEASE
+                   : dice < 10 ? SETTLE_REJECT
+                               : SETTLE_ACK;
     if (t->item.kind == SETTLE_REJECT && s->sites) /* nobody would empty the aside */
         t->item.kind = SETTLE_NACK;
     if (t->item.kind == SETTLE_NACK)

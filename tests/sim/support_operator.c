@@ -52,12 +52,11 @@ static void send_copy(struct sim *s) {
                          .from = o->has_place ? o->place.next : 0, .messages = PEEKED_MAX,
                          .bytes = BODY_BYTES));
     else
-        send_request(s,
-                     e->kind == ERRAND_SEARCH ? MR__REQUEST__WHAT_MAILBOX_SEARCH
-                                              : MR__REQUEST__WHAT_MAILBOX_REMOVE,
-                     NEW(mailbox_search, .name = name, .partition = o->partition, .id = support_text(e->id),
-                         .key = support_text(e->key), .scheduled = o->scheduled,
-                         .from = o->has_place ? &o->place : NULL, .bytes = BODY_BYTES, .dry_run = e->dry_run));
+        send_request(
+            s, e->kind == ERRAND_SEARCH ? MR__REQUEST__WHAT_MAILBOX_SEARCH : MR__REQUEST__WHAT_MAILBOX_REMOVE,
+            NEW(mailbox_search, .name = name, .partition = o->partition, .id = support_text(e->id),
+                .key = support_text(e->key), .scheduled = o->scheduled,
+                .from = o->has_place ? &o->place : NULL, .bytes = BODY_BYTES, .dry_run = e->dry_run));
 }
 
 /* False: that was the last page. */
@@ -164,7 +163,8 @@ static unsigned id_to_cancel(struct sim *s) {
     const struct order *next = some_order(u, RECENT_ORDERS);
     usec_t earliest = sim_chance(&u->rng, 5000) ? USEC_NEVER : 0;
     ORDERS_EACH(u, m) {
-        if (m->id && m->stored_at && !m->placed_at && !m->maybe_removed && m->stored_at + m->delay < earliest) {
+        if (m->id && m->stored_at && !m->placed_at && !m->maybe_removed &&
+            m->stored_at + m->delay < earliest) {
             earliest = m->stored_at + m->delay;
             next = m;
         }
@@ -248,6 +248,6 @@ bool support_operator_has_audited(const struct support *u) {
 
 void support_operator_start(struct sim *s) {
     static const struct session_calls calls = {.open = on_lost, .frame = on_frame, .lost = on_lost};
-    struct support_operator *o = s->support->operator = xcalloc(1, sizeof *o);
+    struct support_operator *o = s->support->operator= xcalloc(1, sizeof *o);
     support_session_start(s, &o->session, &calls, o);
 }
