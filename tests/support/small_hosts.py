@@ -60,13 +60,14 @@ class Hosts(harness.Case):
     def explained(self, mailbox='vh.a.q'):
         return self.node.cli('explain', mailbox, check=False).stdout
 
-    def expect_shortage(self, holding):
-        """Host a is short, and host b does not notice."""
+    def expect_shortage(self, holding, connections=0):
+        """Host a is short, and host b does not notice. Each of many connections may add 128 KiB to the overshoot."""
         until(lambda: f'MiB of {holding}' in self.explained(), holding)
         self.assertIn("virtual host 'a' have used up", self.explained())
         self.expect_service('b')
         self.assertLess(self.node.memory('amqp'), LIMIT * 0.9)
-        until(lambda: self.node.memory() < LIMIT + 2 * LARGEST, 'a node within its limit and overshoot')
+        most = LIMIT + 2 * LARGEST + connections * (128 << 10)
+        until(lambda: self.node.memory() < most, 'a node within its limit and overshoot')
         self.assertNotIn('exceeds limits.memory', self.node.log())
 
     def fill_host(self):

@@ -106,12 +106,13 @@ class Consumers(Hosts):
 
     def test_leaked_channels(self):
         self.store('a', 'q', 0, 0).drop()
+        connections = []
         with self.assertRaisesRegex(harness.Failed, "506.*vhost 'a' has no room.*another channel"):
             for _ in range(120):
-                connection = self.connect('a')
+                connections.append(self.connect('a'))
                 for number in range(2, 1000):
-                    connection.call(spec.Channel.Open(), number)
-        self.expect_shortage('connections, channels')
+                    connections[-1].call(spec.Channel.Open(), number)
+        self.expect_shortage('connections, channels', len(connections))
 
 
 class NativeClients(Hosts):
