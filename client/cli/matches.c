@@ -38,8 +38,11 @@ static void print_match(const mr_match *match) {
         print_line(stdout, "  died in %s: %s", d->mailbox, d->reason);
     for (size_t i = 0; i < match->states_count; i++) {
         const mr_match_state *s = match->states[i];
-        print_line(stdout, "  %s: %s, %u failed attempt%s%s%s", s->subscription, s->state, s->attempts,
-                   s->attempts == 1 ? "" : "s", s->holder[0] ? ", held by " : "", s->holder);
+        if (strcmp(s->state, "settled") == 0) /* the broker keeps neither the outcome nor the attempts */
+            print_line(stdout, "  %s: settled (acked, given up, expired or dropped)", s->subscription);
+        else
+            print_line(stdout, "  %s: %s, %u failed attempt%s%s%s", s->subscription, s->state, s->attempts,
+                       s->attempts == 1 ? "" : "s", s->holder[0] ? ", held by " : "", s->holder);
     }
     fputs("  body: ", stdout);
     print_escaped(stdout, m->payload, m->payload_shown, "");

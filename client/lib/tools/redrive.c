@@ -204,6 +204,13 @@ static int choose_subscription(struct redrive *r, struct entry *e, mr_error *why
     return MR_OK;
 }
 
+/* The header with the id stays, so that a search still finds the job. */
+static bool describes_death(const struct batch_field *h) {
+    if (h->name_size == strlen(DEAD_ID_HEADER) && memcmp(h->name, DEAD_ID_HEADER, h->name_size) == 0)
+        return false;
+    return h->name_size >= strlen(DEAD_PREFIX) && memcmp(h->name, DEAD_PREFIX, strlen(DEAD_PREFIX)) == 0;
+}
+
 /* The copy has no id, so no target takes it for a repeat. */
 static int publish(struct redrive *r, mr_message *m, mr_error *why) {
     struct batch_field fields[BATCH_HEADERS_MAX];
@@ -216,8 +223,7 @@ static int publish(struct redrive *r, mr_message *m, mr_error *why) {
     if (outgoing_read(r->client, &p, r->timeout_ms, 0, &o, why) != MR_OK)
         return why->code;
     for (size_t i = 0, count = batch_fields(delivered_view(m), fields); i < count; i++)
-        if (fields[i].name_size < strlen(DEAD_PREFIX) ||
-            memcmp(fields[i].name, DEAD_PREFIX, strlen(DEAD_PREFIX)) != 0)
+        if (!describes_death(&fields[i]))
             o.headers[o.headers_count++] = fields[i];
     if (reserve_capacity(r, &o, why) != MR_OK)
         return why->code;

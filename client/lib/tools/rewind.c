@@ -48,9 +48,12 @@ static void note_effects(struct info *info, mr_notes *notes, struct cluster_view
              "the aside '%s' holds %" PRIu64 " given-up job%s; after the replay, a redrive may repeat %s",
              aside->name, letters, letters == 1 ? "" : "s", letters == 1 ? "it" : "them");
     const struct mailbox_settings s = internal_in_force(shown->info->declared);
-    bool goes_first = s.ordered_keys || s.dispatch == DISPATCH_KEY || s.dispatch == DISPATCH_EXCLUSIVE;
+    bool is_by_key = s.ordered_keys || s.key_limit || s.dispatch == DISPATCH_KEY;
+    bool goes_first = is_by_key || s.dispatch == DISPATCH_EXCLUSIVE;
     if (goes_first && (s.max_messages || s.max_bytes))
-        NOTE(info, notes, "the replay goes first, so live messages wait and can fill the mailbox's limit; %s",
+        NOTE(info, notes,
+             "the replay goes first%s, so live messages wait and can fill the mailbox's limit; %s",
+             is_by_key ? " within each key" : "",
              settings_drop_oldest(&s) ? "the oldest of them are then dropped"
                                       : "publishers are then refused");
     if (goes_first && s.ttl)

@@ -251,6 +251,11 @@ static void note_nothing_found(struct search *s, const char *mailbox) {
             s->info, s->notes,
             "an id comes from 'publish --id', mr_publication.id, or x-deduplication-header in AMQP. AMQP's "
             "message_id and correlation_id do not count, and neither does the body");
+    else
+        note_add(
+            s->info, s->notes,
+            "a key comes from 'publish --key', mr_publication.key, or group-id in AMQP. AMQP's routing key "
+            "does not count");
 }
 
 static void match_read(struct info *info, const Mr__PeekedMessage *in, mr_match *out) {

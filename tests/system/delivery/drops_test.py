@@ -267,7 +267,7 @@ class Ids(harness.Case):
         self.do('publish @ x --id order-17 --header a=b')
         self.reject(jobs, dead)
         self.do('mailbox redrive @.dead')
-        self.assertEqual(self.cluster.consume(jobs, 1)[0]['headers'], {'a': 'b'})
+        self.assertEqual(self.cluster.consume(jobs, 1)[0]['headers'], {'a': 'b', 'mailroom-dead-id': 'order-17'})
 
     def test_a_header_of_that_name_stays(self):
         jobs, dead, _ = self.chain()

@@ -49,7 +49,9 @@ class OneNode(Steps):
                          {'default': 'leased', 'audit': 'ready', 'done': 'settled'})
         self.assertEqual((states['default']['attempts'], states['audit']['holder']), (1, None))
         self.assertIn('127.0.0.1', states['default']['holder'])
-        self.assertRegex(self.do('mailbox peek @ --id 4711').stdout, 'default: leased, 1 failed attempt, held by')
+        described = self.do('mailbox peek @ --id 4711').stdout
+        self.assertIn('default: leased, 1 failed attempt, held by', described)
+        self.assertIn('done: settled (acked, given up, expired or dropped)\n', described)
         self.assertEqual(bodies(self.find('--key ada')), ['reminder', 'order'])
         self.assertEqual(self.do('mailbox peek @ --key ada --scheduled --format raw').stdout, 'reminder\n')
 
@@ -59,6 +61,7 @@ class OneNode(Steps):
             self.assertEqual((self.find(options), self.purge(options)), ([], counts()))
         result = self.do('mailbox peek @ --id order')
         self.assertRegex(result.stderr, '(?s)--retain.*x-deduplication-header.*message_id')
+        self.assertIn('group-id', self.do('mailbox peek @ --key order').stderr)
         self.assertEqual(self.do('mailbox peek @ --id 4711').stderr, '')
 
     def test_a_long_result_is_cut_with_a_warning(self):
@@ -150,6 +153,16 @@ class OneNode(Steps):
         self.assertEqual(self.purge('--id 1 --dry-run'), counts(aside=1))
         self.assertEqual(self.purge('--id 1'), counts(aside=1))
         self.assertEqual(self.bodies(self.aside), ['other'])
+
+    def test_a_redriven_job_is_still_found_by_its_id(self):
+        self.do('mailbox create @', 'publish @ failed --id 1', 'publish @ other --id 2')
+        self.reject(self.name, 2)
+        self.expect(self.aside, ['failed', 'other'])
+        self.do(f'mailbox redrive {self.aside}')
+        [match] = self.find('--id 1')
+        self.assertEqual((match['mailbox'], match['headers']), (self.name, {'mailroom-dead-id': '1'}))
+        self.assertEqual(self.purge('--id 1'), counts(stored=1))
+        self.assertEqual(self.bodies(self.name), ['other'])
 
     def test_an_ordinary_mailbox_with_the_name_of_the_aside_is_left_alone(self):
         self.do('mailbox create @.aside', 'mailbox create @', 'publish @.aside foreign --id 1')

@@ -153,7 +153,7 @@ class OneNode(Steps):
         self.assertTrue(200 <= replayed <= 1000, replayed)
 
     def test_the_replay_goes_first_where_order_counts(self):
-        for n, setting in enumerate(('--ordered-keys', '--dispatch key', '--dispatch exclusive')):
+        for n, setting in enumerate(('--ordered-keys', '--dispatch key', '--dispatch exclusive', '--key-limit 1')):
             self.name += str(n)
             self.do(f'mailbox create @ --retain 1h --max-messages 100 {setting}')
             old = self.process(numbered('old', 30), '--key ada')
@@ -181,7 +181,7 @@ class OneNode(Steps):
     def test_replayed_jobs_take_the_turns_of_their_key(self):
         self.do('mailbox create @ --retain 1h --key-limit 2 --max-messages 1000')
         self.process(numbered('flood', 200), '--key flood')
-        self.assertNotIn('can fill', self.do('subscription rewind @ default --from 1h').stderr)
+        self.rewind()
         self.publish(['quiet'], '--key quiet')
         with self.cluster.nodes[0].pika() as connection:
             deliveries = connection.channel().consume(self.name, inactivity_timeout=harness.PATIENCE)
