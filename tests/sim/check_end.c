@@ -37,9 +37,11 @@ static bool subscription_delivered(struct sim *s, const struct box *b, uint64_t 
     uint64_t start = begin ? begin->offset : 0, missed = 0, purged = 0, first = UINT64_MAX;
     /* of messages older than the subscription, only their number is known */
     uint64_t older_expected = t->published - (l->next_offset - start), older_received = 0;
+    uint64_t lost_for_another = 0; /* these count as published only if no checkpoint had them */
     bool excused = !b->exact;
     for (uint64_t offset = 0; offset < l->next_offset; offset++) {
         bool delivered = check_history(l, k, offset)->delivered;
+        lost_for_another += check_is_for_another(l, t->name, offset) && losses_given_up(l, offset);
         if (!delivered && losses_given_up(l, offset))
             delivered = true;
         if (check_is_for_another(l, t->name, offset) && !losses_given_up(l, offset))
@@ -53,6 +55,8 @@ static bool subscription_delivered(struct sim *s, const struct box *b, uint64_t 
             excused &= may_go_unseen(b, l, check_history(l, k, offset));
         }
     }
+    if ((int64_t)older_expected < 0 && -older_expected <= lost_for_another)
+        older_expected = 0;
     if (older_received < older_expected)
         *(begin && begin->purged ? &purged : &missed) += older_expected - older_received;
     uint64_t policy = t->expired + t->dropped + t->dead;
