@@ -426,6 +426,9 @@ static void rewind_returns(struct sim *s) {
     struct rewind *r = &u->rewinds[u->rewinds_count - 1];
     uint64_t least = 0;
     r->returned_at = s->now;
+    for (int i = 0; i < SUPPORT_PARTITIONS_MAX; i++)
+        if (u->teams[e->team].replay_epoch[i] != e->epochs[i]) /* a new leader counts from zero */
+            u->teams[e->team].passed[i] = 0;
     memcpy(u->teams[e->team].replay_epoch, e->epochs, sizeof e->epochs);
     ORDERS_EACH(u, m) {
         struct course *p = &m->in[e->team];
