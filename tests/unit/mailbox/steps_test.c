@@ -55,6 +55,41 @@ STORY(steps, a_checkpoint_has_the_state_of_its_beginning,
     encoder_free(&e);
 }
 
+static void publish_id(struct world *w, uint64_t number) {
+    PUBLISH(w, {.id = {(const char *)&number, sizeof number}});
+}
+
+/* The ids expire meanwhile: none of them, some before their step, and all at once. */
+Test(steps, a_checkpoint_has_the_ids_of_its_beginning) {
+    const usec_t pauses[] = {0, 3 * USEC_S, 2 * BACKLOG * USEC_S};
+    for (size_t i = 0; i < sizeof pauses / sizeof *pauses; i++) {
+        struct world *w = JOBS(.settings = {.dedup_window = BACKLOG * USEC_S});
+        uint64_t number = 0, live[STEP];
+        for (; number < BACKLOG; number++) {
+            publish_id(w, number);
+            world_wait(w, USEC_S);
+        }
+        world_attach(w, 'A', BACKLOG);
+        world_ack(w, 'A', 0, BACKLOG);
+        world_detach(w, 'A', 0);
+        struct encoder wanted = world_checkpoint(w->leader), e = {0};
+        size_t count, steps = 0;
+        cr_assert(mailbox_checkpoint_begin(w->leader, &e, STEP));
+        for (size_t before = e.size; !mailbox_checkpoint_step(w->leader, &e, STEP, live, &count); steps++) {
+            cr_assert(pauses[i] || e.size - before < 100);
+            before = e.size;
+            world_wait(w, pauses[i]);
+            publish_id(w, number++);
+        }
+        mailbox_checkpoint_end(w->leader);
+        cr_expect(e.size == wanted.size && memcmp(e.data, wanted.data, e.size) == 0);
+        cr_expect(pauses[i] || steps > BACKLOG / STEP);
+        encoder_free(&wanted);
+        encoder_free(&e);
+        world_close(w);
+    }
+}
+
 STORY(steps, a_purge_spares_later_messages, backlog((struct mailbox_settings){0})) {
     w->manual_commit = true;
     mailbox_purge(w->leader, &w->fx);
