@@ -4,6 +4,7 @@
  * The program prints the calls a second.
  *
  *   cancel_load publish MAILBOX THREADS FIRST CALLS       publishes messages of 100 bytes
+ *   cancel_load schedule MAILBOX 1 1 JOBS                 schedules job.1 to job.JOBS
  *   cancel_load cancel MAILBOX THREADS FIRST CALLS JOBS   cancels scattered jobs among job.1 to job.JOBS
  */
 #include <pthread.h>
@@ -15,12 +16,14 @@
 
 #include <mailroom.h>
 
-enum { WAIT_MS = 120000, THREADS_MAX = 64, BODY_BYTES = 100 };
+enum { WAIT_MS = 120000, THREADS_MAX = 64, BODY_BYTES = 100, SCHEDULE_WINDOW = 2000 };
 
 static mr_client *client;
 static const char *mailbox;
+static const char body[BODY_BYTES];
 static long end_call, jobs;
 static atomic_long next_call;
+static void (*make_call)(long call);
 
 static void fail(const char *text) {
     fprintf(stderr, "cancel_load: %s\n", text);
@@ -33,11 +36,27 @@ static double now(void) {
     return (double)t.tv_sec + (double)t.tv_nsec / 1e9;
 }
 
-static void publish(void) {
-    static const char body[BODY_BYTES];
+static void publish(long call) {
     mr_publication m = {.struct_size = sizeof m, .payload = body, .payload_size = sizeof body};
     mr_error error;
     if (mr_publish(client, mailbox, &m, WAIT_MS, NULL, &error) != MR_OK)
+        fail(error.text);
+}
+
+/* A shard reports its longest turn since its start. The small window keeps the turns of this fill short. */
+static void schedule(long call) {
+    const int64_t month_ms = INT64_C(30) * 24 * 3600 * 1000;
+    char id[32];
+    snprintf(id, sizeof id, "job.%ld", call);
+    mr_publication m = {.struct_size = sizeof m,
+                        .payload = body,
+                        .payload_size = sizeof body,
+                        .delay_ms = month_ms,
+                        .id = id};
+    mr_error error;
+    if (mr_publish_async(client, mailbox, &m, WAIT_MS, 0, NULL, NULL, &error) != MR_OK)
+        fail(error.text);
+    if (call % SCHEDULE_WINDOW == 0 && mr_client_flush(client, WAIT_MS, &error) != MR_OK)
         fail(error.text);
 }
 
@@ -55,12 +74,8 @@ static void cancel(long call) {
 }
 
 static void *run(void *unused) {
-    for (long call = next_call++; call < end_call; call = next_call++) {
-        if (jobs)
-            cancel(call);
-        else
-            publish();
-    }
+    for (long call = next_call++; call < end_call; call = next_call++)
+        make_call(call);
     return NULL;
 }
 
@@ -76,6 +91,9 @@ int main(int argc, char **argv) {
     next_call = atol(argv[4]);
     end_call = next_call + calls;
     jobs = argc == 7 ? atol(argv[6]) : 0;
+    make_call = strcmp(argv[1], "schedule") == 0 ? schedule : publish;
+    if (jobs)
+        make_call = cancel;
     if (mr_client_open(NULL, &client, &error) != MR_OK || mr_client_wait(client, WAIT_MS, &error) != MR_OK)
         fail(error.text);
     double began = now();

@@ -40,7 +40,7 @@ class MessageGoals(Goals):
                 done = harness.run([program, mode, 'q', *words], env=cluster.environment(), timeout=PATIENCE_S)
                 return float(done.stdout)
             cluster.cli('mailbox create q')
-            patiently(cluster, f'publish q {BODY} --count {jobs} --id job --delay 30d')
+            rate('schedule', 1, 1, jobs)
             rate('cancel', 1, 0, 1, jobs)
             yield longest_turn(f'{title}, up to the first cancel', turns.so_far_ms(cluster))
             cancels = rate('cancel', CALLERS, 1, calls, jobs)
