@@ -14,6 +14,14 @@ void cli_notes(const struct cli *cli, const mr_notes *notes) {
         cli_warn(cli, "%s", notes->texts[i]);
 }
 
+bool filter_parse(void *text, const char *value) {
+    const char **out = text;
+    if (*out)
+        return false;
+    *out = value;
+    return true;
+}
+
 static int filter_connect(struct cli *cli, struct filter_args f, mr_filter *out) {
     *out = (mr_filter){sizeof *out, f.id, f.key, f.key ? strlen(f.key) : 0,
                        (f.scheduled ? MR_ONLY_SCHEDULED : 0) | (f.dry_run ? MR_DRY_RUN : 0)};

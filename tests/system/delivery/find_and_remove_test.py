@@ -95,7 +95,8 @@ class OneNode(Steps):
 
     def test_a_wrong_filter_removes_nothing(self):
         self.do('mailbox create @', 'publish @ job', 'publish @ later --delay 1h')
-        for options in ('--id ""', '--key ""', '--id=', '--id a --key b', '--id "" --key b', '--dry-run', '--scheduled',
+        for options in ('--id ""', '--key ""', '--id=', '--id a --key b', '--id a --id b',
+                        '--key a --key b', '--id "" --key b', '--dry-run', '--scheduled',
                         f'--id {"x" * 256}', f'--key {"x" * 1025}'):
             result = self.do(f'mailbox purge @ {options}', check=False)
             self.assertNotEqual(result.returncode, 0, options)
