@@ -34,15 +34,16 @@
  *
  * The messages of a RESTORED batch are numbered from after + 1 to `sequence`. A list follows them, and then
  * the list's size as u32. Each item says that a subscription has settled some of them: varint first number,
- * varint count, and the subscription's name with a varint length.
+ * varint count, and the subscription's name with a varint length. After a label (base/name.h), it replays
+ * them instead.
  *
  * A PLACED batch is a RESTORED one that brings the offsets and times of a stream. A message's number is its
  * offset + 1, and the last one is `sequence`. Numbers between `after` and the first message are a gap, and
  * the batch may be only a gap. Between the messages and the list are parts (batch_parts.h), which count from
  * `published`, and their size as u32.
  *
- * A REFUSING batch is a published one whose messages did not all fit into the mailbox. The leader has moved those
- * to its end, and `after` is their number. They are dying from the start.
+ * A REFUSING batch is a published one whose messages did not all fit into the mailbox. The leader has moved
+ * those to its end, and `after` is their number. They are dying from the start.
  *
  * A DIRECTED batch is a published one for a single subscription, and the leader has set `after` to that
  * subscription's id. The other subscriptions never have its messages.

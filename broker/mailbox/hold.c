@@ -12,7 +12,7 @@
 
 struct held_subscription {
     char *name;
-    struct ranges settled;
+    struct ranges settled, replayed;
 };
 
 struct hold {
@@ -46,7 +46,7 @@ static void add_subscriptions(struct hold *h, bool with_settlements) {
             k++;
         if (k < known)
             continue;
-        struct held_subscription copy = {.name = xstrdup(s->name)};
+        struct held_subscription copy = {.name = xstrdup(s->name), .replayed = ranges_copy(&s->replayed)};
         if (with_settlements)
             copy.settled = ranges_copy(&s->settled);
         else
@@ -118,6 +118,7 @@ static void hold_clear(struct hold *h) {
     for (size_t i = 0; i < h->subscriptions_count; i++) {
         free(h->subscriptions[i].name);
         ranges_free(&h->subscriptions[i].settled);
+        ranges_free(&h->subscriptions[i].replayed);
     }
     for (size_t i = 0; i < h->bodies_count; i++)
         body_drop(h->bodies[i]);
@@ -179,7 +180,8 @@ bool holds_need_log(const struct mailbox *m) {
 size_t holds_memory(const struct mailbox *m) {
     size_t sum = 0;
     for (const struct hold *h = m->holds; h; h = h->next)
-        sum += ranges_memory(&h->dead) + ranges_memory(&h->removed) + h->bodies_bytes;
+        sum += ranges_memory(&h->dead) + ranges_memory(&h->removed) + ranges_memory(&h->schedule.cancelled) +
+               h->bodies_bytes;
     return sum;
 }
 
@@ -233,10 +235,12 @@ bool hold_hides(const struct hold *h, bool scheduled, uint64_t number) {
     return ranges_has(scheduled ? &h->schedule.cancelled : &h->removed, number);
 }
 
-size_t hold_settled_by(const struct hold *h, uint64_t offset, const char *names[MAILBOX_SUBSCRIPTIONS_MAX]) {
+size_t hold_settled_by(const struct hold *h, uint64_t offset, struct settler out[MAILBOX_SUBSCRIPTIONS_MAX]) {
     size_t count = 0;
-    for (size_t i = 0; i < h->subscriptions_count && count < MAILBOX_SUBSCRIPTIONS_MAX; i++)
-        if (ranges_has(&h->subscriptions[i].settled, offset))
-            names[count++] = h->subscriptions[i].name;
+    for (size_t i = 0; i < h->subscriptions_count && count < MAILBOX_SUBSCRIPTIONS_MAX; i++) {
+        const struct held_subscription *s = &h->subscriptions[i];
+        out[count] = (struct settler){s->name, replay_label(&s->replayed, offset)};
+        count += out[count].label || ranges_has(&s->settled, offset);
+    }
     return count;
 }

@@ -34,7 +34,7 @@ struct mailbox_peeked hold_peek(const struct hold *h, uint64_t from);
 struct mailbox_peeked hold_peek_scheduled(const struct hold *h, uint64_t index, struct due *from,
                                           struct due until);
 bool hold_hides(const struct hold *h, bool scheduled, uint64_t number); /* as mailbox_hides */
-size_t hold_settled_by(const struct hold *h, uint64_t offset, const char *names[MAILBOX_SUBSCRIPTIONS_MAX]);
+size_t hold_settled_by(const struct hold *h, uint64_t offset, struct settler out[MAILBOX_SUBSCRIPTIONS_MAX]);
 
 /* True: a checkpoint would let the journal delete batches that a hold may need. */
 bool holds_need_log(const struct mailbox *m);

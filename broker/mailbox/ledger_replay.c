@@ -4,6 +4,7 @@
  * the same way as all others, and keep their batches. Their mark spares them the limits and the time to live.
  */
 #include "base/minmax.h"
+#include "base/name.h"
 #include "mailbox/ledger.h"
 #include "testing/mutation.h"
 
@@ -16,6 +17,13 @@ uint64_t replay_run(const struct subscription *s, uint64_t offset, uint64_t end,
     if (!r)
         return end;
     return MIN(end, is_replayed ? r->end : r->first);
+}
+
+const char *replay_label(const struct ranges *replayed, uint64_t offset) {
+    const struct range *r = ranges_at(replayed, offset);
+    if (!r)
+        return NULL;
+    return r->value.a >= REPLAY_REWOUND ? LABEL_REWIND : LABEL_HISTORY;
 }
 
 bool ledger_replays(const struct ledger *l) {
@@ -44,6 +52,23 @@ struct ranges replay_candidates(const struct ledger *l, const struct subscriptio
 }
 
 /* The new delivery number keeps a late ack of an earlier delivery from settling the replayed one. */
+static void mark_rewound(struct subscription *s, uint64_t first, uint64_t end, int64_t stamp) {
+    ranges_set(&s->replayed, first, end, (struct range_value){.a = REPLAY_REWOUND + (uint64_t)s->top_number});
+    uint32_t number = MUTATED(replay_keeps_number) ? 1 : s->top_number + 1;
+    returned_set(s, first, end, (struct returned){.number = number, .due = stamp, .seen = true});
+}
+
+void replay_restore(struct subscription *s, uint64_t first, uint64_t end, bool is_rewind, int64_t stamp) {
+    for (uint64_t stop; ranges_gap(&s->settled, &first, end, &stop); first = stop) {
+        if (is_rewind) {
+            s->rewind_size = (s->replayed.total ? s->rewind_size : 0) + stop - first;
+            mark_rewound(s, first, stop, stamp);
+        } else {
+            ranges_set(&s->replayed, first, stop, (struct range_value){.a = REPLAY_HISTORY});
+        }
+    }
+}
+
 static void unsettle(struct ledger *l, struct subscription *s, uint64_t first, uint64_t end, int64_t stamp) {
     if (first < s->start) {
         s->absent += s->start - first;
@@ -51,9 +76,7 @@ static void unsettle(struct ledger *l, struct subscription *s, uint64_t first, u
     }
     s->replays += MUTATED(replay_uncounted) ? 0 : end - first;
     ranges_clear(&s->settled, first, end);
-    ranges_set(&s->replayed, first, end, (struct range_value){.a = REPLAY_REWOUND + (uint64_t)s->top_number});
-    uint32_t number = MUTATED(replay_keeps_number) ? 1 : s->top_number + 1;
-    returned_set(s, first, end, (struct returned){.number = number, .due = stamp, .seen = true});
+    mark_rewound(s, first, end, stamp);
     struct stored_batch *b = batches_from(&l->batches, first);
     for (; b && b->base < end; b = batches_next(&l->batches, b)) {
         bool is_whole = first <= b->base && batch_end(b) <= end;

@@ -9,6 +9,7 @@
 #include "base/base64.h"
 #include "base/crc.h"
 #include "base/minmax.h"
+#include "base/name.h"
 #include "base/units.h"
 #include "base/xalloc.h"
 
@@ -29,6 +30,12 @@ static uint32_t add_text(uint32_t crc, const char *text) {
     return add_bytes(crc, text, text ? strlen(text) : 0);
 }
 
+static uint32_t add_names(uint32_t crc, const char *const *names, size_t count) {
+    for (size_t i = 0; i < count; i++)
+        crc = add_text(crc, names[i]);
+    return crc;
+}
+
 static uint32_t checksum(const mr_publication *m, const char *const *settled, size_t settled_count) {
     uint32_t crc = add_text(add_bytes(add_bytes(0, m->payload, m->payload_size), m->key, m->key_size), m->id);
     crc = add_number(add_number(add_number(crc, m->priority), (uint64_t)m->at_us), (uint64_t)m->ttl_ms);
@@ -40,9 +47,7 @@ static uint32_t checksum(const mr_publication *m, const char *const *settled, si
         crc = add_number(add_number(crc, d->count), (uint64_t)d->time_us);
         crc = add_number(add_text(crc, d->declared), d->ttl_ms > 0 ? (uint64_t)d->ttl_ms : 0);
     }
-    for (size_t i = 0; i < settled_count; i++)
-        crc = add_text(crc, settled[i]);
-    return crc;
+    return add_names(crc, settled, settled_count);
 }
 
 /* Kept in "state", and apart from "crc", because the files of release 0.3 have only the latter. */
@@ -70,6 +75,13 @@ mr_publication record_publication(const mr_peeked *m) {
                             .deaths_count = m->deaths_count};
 }
 
+static void write_names(json_t *record, const char *field, const char *const *names, size_t count) {
+    if (count)
+        json_object_set_new(record, field, json_array());
+    for (size_t i = 0; i < count; i++)
+        json_array_append_new(json_object_get(record, field), json_name(names[i]));
+}
+
 json_t *record_write(const mr_peeked *m, bool checks_place) {
     const mr_publication p = record_publication(m);
     json_t *record = json_peeked(NULL, m), *headers = json_array();
@@ -85,11 +97,11 @@ json_t *record_write(const mr_peeked *m, bool checks_place) {
     json_object_del(record, "state");
     if (checks_place)
         json_object_set_new(record, "state", json_integer(place_checksum(record)));
-    if (m->settled_count)
-        json_object_set_new(record, "settled", json_array());
-    for (size_t i = 0; i < m->settled_count; i++)
-        json_array_append_new(json_object_get(record, "settled"), json_name(m->settled[i]));
-    json_object_set_new(record, "crc", json_integer(checksum(&p, m->settled, m->settled_count)));
+    write_names(record, "settled", m->settled, m->settled_count);
+    size_t replays = checks_place ? m->replays_count : 0;
+    write_names(record, "replays", m->replays, replays);
+    uint32_t crc = add_names(checksum(&p, m->settled, m->settled_count), m->replays, replays);
+    json_object_set_new(record, "crc", json_integer(crc));
     return record;
 }
 
@@ -211,14 +223,19 @@ static void read_deaths(struct record *r, json_t *deaths) {
     }
 }
 
-static void read_settled(struct record *r, json_t *names) {
-    bool valid = !names || (json_is_array(names) && json_array_size(names) <= RECORD_SETTLED_MAX);
-    for (r->settled_count = 0; valid && r->settled_count < json_array_size(names); r->settled_count += valid)
-        valid = (r->settled[r->settled_count] = json_string_value(json_array_get(names, r->settled_count))) &&
-                strlen(r->settled[r->settled_count]) ==
-                    json_string_length(json_array_get(names, r->settled_count));
+/* Reads a list of names into `settled`, from this position on. Returns their number. */
+static size_t read_names(struct record *r, json_t *object, const char *field, size_t at, bool are_labelled) {
+    json_t *names = field_of(object, field);
+    size_t count = json_array_size(names);
+    bool valid = !names || (json_is_array(names) && at + count <= RECORD_SETTLED_MAX);
+    for (size_t i = 0; valid && i < count; i++) {
+        const char *name = r->settled[at + i] = json_string_value(json_array_get(names, i));
+        valid = name && strlen(name) == json_string_length(json_array_get(names, i)) &&
+                (!are_labelled || name_after_label(name));
+    }
     if (!valid)
-        wrong(r, "settled", "a list with at most 256 names");
+        wrong(r, field, "a list with at most 256 names");
+    return valid ? count : 0;
 }
 
 static void read_place(struct record *r, json_t *object) {
@@ -233,10 +250,11 @@ static void read_place(struct record *r, json_t *object) {
 }
 
 static const char *unknown_field(json_t *object) {
-    static const char *const fields[] = {
-        "body",  "body_base64", "key",    "key_base64", "id",        "id_base64", "priority",    "ttl_ms",
-        "due",   "headers",     "deaths", "mailbox",    "partition", "offset",    "time",        "attempt",
-        "state", "body_size",   "n",      "last",       "crc",       "settled",   "redelivered", NULL};
+    static const char *const fields[] = {"body",      "body_base64", "key",         "key_base64", "id",
+                                         "id_base64", "priority",    "ttl_ms",      "due",        "headers",
+                                         "deaths",    "mailbox",     "partition",   "offset",     "time",
+                                         "attempt",   "state",       "body_size",   "n",          "last",
+                                         "crc",       "settled",     "redelivered", "replays",    NULL};
     const char *name;
     json_t *value;
     json_object_foreach(object, name, value) {
@@ -267,10 +285,12 @@ bool record_read(json_t *object, struct record *out) {
     m->at_us = get_time(out, object, "due");
     read_headers(out, field_of(object, "headers"));
     read_deaths(out, field_of(object, "deaths"));
-    read_settled(out, field_of(object, "settled"));
+    out->settled_count = read_names(out, object, "settled", 0, false);
+    out->replays_count = read_names(out, object, "replays", out->settled_count, true);
     read_place(out, object);
-    out->changed = field_of(object, "crc") &&
-                   get_number(out, object, "crc", INT64_MAX) != checksum(m, out->settled, out->settled_count);
+    out->changed =
+        field_of(object, "crc") && get_number(out, object, "crc", INT64_MAX) !=
+                                       checksum(m, out->settled, out->settled_count + out->replays_count);
     /* A message with an offset has left the schedule. Scheduling it again would change the order. */
     if (out->has_offset && m->at_us / USEC_S <= time(NULL))
         m->at_us = 0;

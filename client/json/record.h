@@ -14,7 +14,7 @@ enum { RECORD_DEATHS_MAX = 64, RECORD_SETTLED_MAX = 256 };
 
 /* The result points into the message. */
 mr_publication record_publication(const mr_peeked *message);
-/* checks_place: for a backup; adds a checksum of the partition, offset and time. */
+/* checks_place: for a backup; adds the replays, and a checksum of the partition, offset and time. */
 json_t *record_write(const mr_peeked *message, bool checks_place);
 
 struct record {
@@ -27,8 +27,9 @@ struct record {
     bool misplaced;  /* the checksum of its partition, offset and time does not match */
     uint64_t offset;
     int64_t time_us;
-    size_t settled_count;
-    const char *settled[RECORD_SETTLED_MAX];
+    size_t settled_count, replays_count;
+    const char
+        *settled[RECORD_SETTLED_MAX]; /* the settled names, then the labelled ones, as for mr_restore_add */
     mr_header headers[MR_HEADERS_MAX];
     mr_dead deaths[RECORD_DEATHS_MAX];
     json_t *decoded; /* owns what was base64 */

@@ -16,4 +16,10 @@ bool name_valid(const char *name);
 /* Copies a name, cut to NAME_BYTES_MAX. */
 void name_copy(char out[NAME_BYTES_MAX + 1], const char *name);
 
+/* In a backup, one of these labels precedes the name of a subscription for which a message is part of a
+ * replay. */
+#define LABEL_REWIND  "rewind:"
+#define LABEL_HISTORY "history:"
+const char *name_after_label(const char *text); /* NULL: it is not a label and a valid name */
+
 #endif

@@ -11,6 +11,7 @@
 #include "base/hash.h"
 #include "base/lineage.h"
 #include "base/minmax.h"
+#include "base/name.h"
 #include "base/xalloc.h"
 #include "model/status/states.h"
 
@@ -93,12 +94,18 @@ static bool match_held(struct missing_partition *p, const struct record *line, b
 static bool visit_for_lacking(const struct filter *f, struct held *h, const struct record *line) {
     size_t subscriptions = f->missing->partitions[line->partition].subscriptions;
     struct record rest = *line;
-    rest.settled_count = 0;
+    rest.settled_count = rest.replays_count = 0;
     for (size_t i = 0; i < subscriptions && i < RECORD_SETTLED_MAX; i++) {
         const char *name = subscription_name(f->missing, line->partition, i);
         if (is_among(name, line->settled, line->settled_count) ||
             h->unsettled[i].matched++ < h->unsettled[i].count)
             rest.settled[rest.settled_count++] = name;
+    }
+    for (size_t i = 0;
+         i < line->replays_count && rest.settled_count + rest.replays_count < RECORD_SETTLED_MAX; i++) {
+        const char *labelled = line->settled[line->settled_count + i];
+        if (!is_among(name_after_label(labelled), rest.settled, rest.settled_count))
+            rest.settled[rest.settled_count + rest.replays_count++] = labelled;
     }
     bool is_scheduled = line->message.at_us; /* such a message can only be stored for all */
     return rest.settled_count == subscriptions || f->visit(f->ctx, is_scheduled ? line : &rest);
@@ -308,7 +315,8 @@ void missing_find(struct missing *m, const uint8_t backup[MR_BACKUP_ID_BYTES], m
 
 bool missing_store(struct missing *m, const struct record *line) {
     mr_restore *to = m->partitions[line->partition].method == TAKE_COMPARED ? m->compared : m->in_order;
-    return !mr_restore_add(to, line->partition, &line->message, line->settled, line->settled_count, NULL);
+    size_t names = line->settled_count + line->replays_count;
+    return !mr_restore_add(to, line->partition, &line->message, line->settled, names, NULL);
 }
 
 void missing_close(struct missing *m, mr_error *error) {

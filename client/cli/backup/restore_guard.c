@@ -102,6 +102,11 @@ static bool load_add(const struct mailbox_usage *t, struct load *l, const mr_pub
     return !retained;
 }
 
+/* Neither a limit nor a ttl takes such a message. */
+static bool is_only_replayed(const struct mailbox_usage *t, size_t settled, size_t replays) {
+    return replays && settled + replays >= t->mailbox.subscriptions;
+}
+
 static int64_t wait_ms_of(const mr_publication *m) {
     return m->at_us > wall_us() ? duration_ms(m->at_us - wall_us()) : 0;
 }
@@ -109,9 +114,10 @@ static int64_t wait_ms_of(const mr_publication *m) {
 static int count_live(void *ctx, const mr_peeked *message) {
     struct mailbox_usage *t = ctx;
     const mr_publication m = record_publication(message);
-    if (message->partition < t->mailbox.settings.partitions)
-        t->has_live |= load_add(t, &t->live[message->partition], &m, message->settled_count + t->planned,
-                                wait_ms_of(&m));
+    size_t settled = message->settled_count + t->planned;
+    if (message->partition < t->mailbox.settings.partitions &&
+        !is_only_replayed(t, settled, message->replays_count))
+        t->has_live |= load_add(t, &t->live[message->partition], &m, settled, wait_ms_of(&m));
     return 0;
 }
 
@@ -172,7 +178,7 @@ static void count_contents(struct check *c, struct mailbox_usage *t) {
         mr_mailbox_read(c->guard->view.client, t->mailbox.name, NULL, count_live, t, MR_TIMEOUT_DEFAULT,
                         c->error);
     for (size_t i = 0; i < MIN(t->info->partitions_count, s->partitions); i++) {
-        uint64_t with_batch_headers = t->info->partitions[i]->bytes;
+        uint64_t with_batch_headers = t->info->partitions[i]->bytes - t->info->partitions[i]->uncounted_bytes;
         t->live[i].waiting.bytes = MAX(t->live[i].waiting.bytes, with_batch_headers);
         if (c->guard->imports)
             estimate_live(t, internal_partition(t->info, i), &t->live[i]);
@@ -395,10 +401,12 @@ static bool count_line(void *check, const struct record *line) {
     struct route_header headers[MR_HEADERS_MAX];
     const mr_publication *m = &line->message;
     c->messages++;
+    if (is_only_replayed(t, line->settled_count, line->replays_count))
+        return true;
     const struct forecast_message message = {.headers = headers,
                                              .headers_count = m->headers_count,
                                              .ttl = own_ttl(m->ttl_ms),
-                                             .settled = line->settled_count};
+                                             .settled = line->settled_count + line->replays_count};
     int64_t wait_ms = wait_ms_of(m);
     bool is_unsettled = load_add(t, &t->added[line->partition], m, line->settled_count, wait_ms);
     if (!is_unsettled) {

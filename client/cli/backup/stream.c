@@ -82,7 +82,8 @@ static bool add(struct stream_restore *r, mr_restore *to, const struct record *l
     r->progress->messages++;
     r->progress->bytes += line->message.payload_size;
     progress_show(r->progress);
-    return !mr_restore_add(to, 0, &line->message, line->settled, line->settled_count, NULL);
+    return !mr_restore_add(to, 0, &line->message, line->settled, line->settled_count + line->replays_count,
+                           NULL);
 }
 
 /* After a step of a clock, a backup's times can fall or lie in the future. Those of a stream do neither. */

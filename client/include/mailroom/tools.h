@@ -148,8 +148,8 @@ MR_API int mr_restore_open(mr_client *client, const char *mailbox, const uint8_t
 MR_API int mr_restore_continue(mr_restore *restore, uint32_t partition, uint64_t *stored, mr_error *error);
 
 /* Add the next message to a partition, modulo their number. The subscriptions in `settled` do not
- * get it. It may wait for earlier messages, and return their error; all later calls then return
- * that too. MR_EDENIED: only administrators may restore.
+ * get it; add the `replays` of mr_peeked to that list to continue a replay. It may wait for earlier messages,
+ * and return their error; all later calls then return that too. MR_EDENIED: only administrators may restore.
  * Threads: one at a time for a restore. It may wait, so not in a completion callback, nor on the thread of
  * a borrowed loop. */
 MR_API int mr_restore_add(mr_restore *restore, uint32_t partition, const mr_publication *message,

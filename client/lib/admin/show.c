@@ -72,7 +72,9 @@ void peeked_read(struct info *info, const Mr__PeekedMessage *in, mr_peeked *m) {
                      .headers = headers,
                      .unverified = in->unverified,
                      .settled_count = in->n_settled,
-                     .settled = (const char *const *)in->settled};
+                     .settled = (const char *const *)in->settled,
+                     .replays_count = in->n_replays,
+                     .replays = (const char *const *)in->replays};
     peeked_attributes(info, in, m);
 }
 

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/level.h"
 #include "base/now.h"
 #include "base/xalloc.h"
 #include "client/lib/admin/admin.h"
@@ -38,6 +39,7 @@ struct mr_restore {
     char mailbox[NAME_BYTES_MAX + 1];
     struct producer_id backup;
     int64_t timeout_ms;
+    bool takes_replays;
     mr_error failure; /* the first; nothing is sent after it */
     uint64_t known;   /* messages that were stored already */
 
@@ -70,6 +72,7 @@ int mr_restore_open(mr_client *c, const char *mailbox, const uint8_t backup[MR_B
     mr_restore *r = *restore = xcalloc(1, sizeof *r + count * sizeof *r->numbers);
     r->client = c;
     r->timeout_ms = timeout_ms;
+    r->takes_replays = info_response(info)->cluster_level >= GATE_SINGLE_MESSAGES;
     r->partitions_count = count;
     name_copy(r->mailbox, mailbox);
     memcpy(r->backup.bytes, backup, sizeof r->backup.bytes);
@@ -144,15 +147,19 @@ static void send_batch(mr_restore *r) {
         r->known += count;
 }
 
-static int names_read(const char *const *settled, size_t count, const struct outgoing *o, struct encoder *out,
-                      mr_error *error) {
+static int names_read(mr_restore *r, const char *const *settled, size_t count, const struct outgoing *o,
+                      struct encoder *out) {
+    mr_error *error = &r->failure;
     if (count > MAILBOX_SUBSCRIPTIONS_MAX || (count && !settled))
         return error_set(error, MR_EINVALID, "settled is NULL, or has more than %d names",
                          MAILBOX_SUBSCRIPTIONS_MAX);
     if (count && attributes_timed(&o->attributes))
         return error_set(error, MR_EINVALID, "a scheduled message cannot have been settled");
     for (size_t i = 0; i < count; i++) {
-        if (name_check("subscription", settled[i], error) != MR_OK)
+        bool is_replay = settled[i] && name_after_label(settled[i]);
+        if (is_replay && !r->takes_replays)
+            return error_set(error, MR_EVERSION, "a replay cannot be restored, because " TEXT_UNFINISHED);
+        if (!is_replay && name_check("subscription", settled[i], error) != MR_OK)
             return MR_EINVALID;
         encode_raw(out, settled[i], strlen(settled[i]) + 1);
     }
@@ -205,7 +212,7 @@ int mr_restore_add(mr_restore *r, uint32_t partition, const mr_publication *mess
     }
     if (code == MR_OK && r->placing.used && attributes_timed(&o.attributes))
         code = error_set(&r->failure, MR_EINVALID, "a scheduled message cannot have an offset");
-    if (code == MR_OK && names_read(settled, settled_count, &o, &names, &r->failure) == MR_OK)
+    if (code == MR_OK && names_read(r, settled, settled_count, &o, &names) == MR_OK)
         append(r, partition % r->partitions_count, &o, &names, settled_count);
     encoder_free(&names);
     encoder_free(&o.deaths);

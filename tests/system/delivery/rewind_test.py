@@ -230,6 +230,12 @@ class OneNode(Steps):
         self.do('mailbox purge @ --key b')
         self.assertEqual((self.counted('replaying'), self.bodies(self.name)), ([1], ['c']))
 
+    def restore_elsewhere(self):
+        self.do('backup @.backup')
+        folder, self.cluster = self.cluster.folder / f'{self.name}.backup', self.start()
+        self.cluster.cli('restore', folder, '--mailbox', self.name)
+        return folder
+
     def test_a_backup_has_the_rest_of_a_replay(self):
         self.do('mailbox create @ --retain 1h')
         old = self.process(numbered('old', 100))
@@ -238,10 +244,37 @@ class OneNode(Steps):
         self.take(40)
         live = self.publish(['live'])
         self.assertEqual(self.do('mailbox export @ --subscription default').stdout.count('"body"'), 61)
-        self.do('backup @.backup')
-        folder, self.cluster = self.cluster.folder / f'{self.name}.backup', self.start()
-        self.cluster.cli('restore', folder, '--mailbox', self.name)
+        self.restore_elsewhere()
         self.assertEqual(self.bodies(self.name), old[40:] + live)
+        self.assertIn('replay: 60 of 60 messages are left', self.do('mailbox show @').stdout)
+        live += self.publish(numbered('new', 19))
+        self.assertIn('full', self.do('publish @ surplus --timeout 1s', check=False).stderr)
+        self.cluster.restart()
+        got = {m['body']: m['redelivered'] for m in self.cluster.consume(self.name, 80)}
+        self.assertCountEqual(got, old[40:] + live)
+        self.assertTrue(all(got[body] for body in old[40:]))
+
+    def test_a_restored_replay_is_neither_dropped_nor_expired(self):
+        self.do('mailbox create @ --retain 1h')
+        old = self.process(numbered('old', 30))
+        self.do('mailbox update @ --max-messages 5 --overflow drop-oldest', 'subscription create @ late --from first')
+        self.rewind('--from 10')
+        folder = self.restore_elsewhere()
+        self.assertEqual(self.counted('replaying'), [20])
+        self.cluster.cli('restore', folder, '--mailbox', self.name, '--again')
+        self.publish(numbered('live', 6))
+        self.do('mailbox update @ --ttl 1s --yes')
+        until(lambda: self.counted('expired', 'dropped') == [5, 1], 'the expiry of the live messages')
+        self.assertEqual((self.take(20), self.take(30, '--subscription=late')), (old[10:], old))
+
+    def test_a_restored_message_is_a_replay_only_for_the_subscription_that_was_rewound(self):
+        self.do('mailbox create @ --retain 1h', 'subscription create @ slow')
+        old = self.process(numbered('old', 5))
+        self.rewind()
+        self.restore_elsewhere()
+        self.do('mailbox update @ --ttl 1s --yes')
+        until(lambda: not self.do('mailbox peek @ --subscription slow').stdout, 'the expiry')
+        self.assertEqual(self.take(5), old)
 
 
 class Faults(Steps):

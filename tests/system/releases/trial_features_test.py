@@ -216,6 +216,8 @@ FEATURES = {
     'cancel-cli': Row(cli('mailbox purge @ --id 1 --scheduled'), IS_REMOVED, JOBS, level=LEVEL),
     'rewind-cli': Row(cli('subscription rewind @ default --from first'), ('mailbox peek @', 'first'),
                       (*MESSAGE, 'consume @ --count 1'), level=LEVEL),
+    'rewind-restore': Row(restore(*MESSAGE, 'consume @ --count 1', 'subscription rewind @ default --from first'),
+                          ('mailbox show @', '"replaying": ?1'), level=LEVEL),
     'kept.aside': Row(apply(mailboxes=[{'name': '@', 'aside': True}]), HAS_ASIDE_FLAG, level=LEVEL),
     'restored.aside': Row(restore('mailbox create restored', 'mailbox create @'), HAS_ASIDE_FLAG, level=LEVEL),
 }

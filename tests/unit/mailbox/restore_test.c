@@ -57,9 +57,51 @@ STORY(restore, another_attempt_with_other_batches_stores_only_the_rest, SAFE()) 
     restore(w, restored(0, 2, 0, 0, NULL));
     restore(w, restored(2, 8, 3, 4, NULL));
     expect_counts(w, 4, 4);
-    const char *names[MAILBOX_SUBSCRIPTIONS_MAX];
+    struct settler names[MAILBOX_SUBSCRIPTIONS_MAX];
     for (uint64_t offset = 0; offset < 8; offset++)
         cr_expect(eq(sz, mailbox_settled_by(w->leader, offset, names), offset >= 2 && offset < 6));
+}
+
+/* Of six messages, 2 to 4 are rewound, 3 is also settled, and 5 is history. */
+static void restore_replays(struct world *w) {
+    static const struct {
+        uint64_t first, count;
+        const char *name;
+    } items[] = {
+        {2, 3, "rewind:default"}, {3, 1, "default"}, {5, 1, "history:default"}, {1, 6, "rewind:deleted"}};
+    struct batch_builder b = {0};
+    struct encoder list = {0};
+    for (int n = 0; n < 6; n++)
+        batch_add_with(&b, NULL, "k", 1, NULL, 0, "body", 4);
+    for (size_t i = 0; i < sizeof items / sizeof *items; i++) {
+        encode_varint(&list, items[i].first);
+        encode_varint(&list, items[i].count);
+        encode_string(&list, items[i].name);
+    }
+    batch_append_settled(&b, list.data, list.size);
+    batch_finish(&b, &(struct producer_id){{'b'}}, 6, 0, WORLD_STAMP,
+                 BATCH_FLAG_RESTORED | BATCH_FLAG_ANY_ID);
+    encoder_free(&list);
+    restore(w, b);
+    world_wait(w, 2 * USEC_S);
+}
+
+STORY(restore, replayed_messages_do_not_expire,
+      SAFE(.settings = {.dispatch = DISPATCH_KEY, .max_bytes = 1000, .ttl = USEC_S})) {
+    restore_replays(w);
+    cr_expect(eq(u64, world_stats(w).expired, 2));
+    cr_expect(eq(u64, world_stats(w).ready, 3));
+    cr_expect(eq(u64, world_stats(w).replaying, 2));
+    world_restart(w);
+    world_wait(w, 60 * USEC_S);
+    cr_expect(eq(u64, world_stats(w).ready, 3));
+    world_clear_trace(w);
+}
+
+STORY(restore, a_log_of_level_9_ignores_replays, WORLD(.level = 9, .settings = {.ttl = USEC_S})) {
+    restore_replays(w);
+    cr_expect(eq(u64, world_stats(w).expired, 5));
+    world_clear_trace(w);
 }
 
 STORY(restore, a_gap_is_refused, SAFE()) {
