@@ -49,8 +49,8 @@ def facts(header):
 
 def fixed_structs(header):
     """Those whose size a program relies on without telling it."""
-    # A field `verdict` points to one struct in the library's memory, and never to an array.
-    code, fixed = code_of(header).replace('const mr_verdict *verdict;', ''), set()
+    # These two fields point to one struct in the library's memory, and never to an array.
+    code, fixed = re.sub(r'const (mr_verdict \*verdict|mr_peeked \*message);', '', code_of(header)), set()
     for name, fields in structs_of(header).items():
         in_array = re.search(rf'\b{name} (\*\w+|\w+(\[.*\])?);', code)  # or behind a pointer in another struct
         if fields[0] == 'struct_size':
