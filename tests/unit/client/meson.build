@@ -9,7 +9,7 @@ foreach name : ['publish', 'consume', 'session', 'codes', 'scale', 'worker', 'no
 endforeach
 
 if with_broker
-  foreach name : ['proxy', 'room', 'version']
+  foreach name : ['flight', 'proxy', 'room', 'version']
     test('client_' + name,
       executable('client_' + name + '_test', name + '_test.c', objects: fake, link_with: libmailroom_internal,
         include_directories: root,
