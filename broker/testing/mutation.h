@@ -147,6 +147,7 @@
     X(removed_not_in_checkpoint, "a checkpoint has the marks of removed messages: a restart brings them back") \
     X(removes_neighbour, "a removal marks only the messages that it names: the next one goes too") \
     X(removed_replayed, "a rewind leaves removed messages out: they are delivered again") \
+    X(peek_run_outdated, "a peek that waited for the disk asks the ledger again: it shows a cancelled job") \
     X(removed_found, "searches and peeks leave removed and cancelled messages out: they still show") \
     X(removed_read, "a reader's run ends before a removed message: the reader gets that message") \
     X(cancelled_promoted, "a move leaves cancelled jobs out: they are delivered") \
