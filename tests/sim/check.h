@@ -103,6 +103,9 @@ struct log {
     struct slot *slots; /* by log index */
     size_t slots_capacity;
     uint64_t applied;      /* highest index that a replica has applied */
+    /* An entry since the last batch that was lost before its commit, and may have used offsets; 0: none. */
+    uint64_t lost_uncommitted;
+    bool has_lost_offsets; /* a later batch has shown that such an entry did */
     uint64_t active_epoch; /* highest epoch that had an active leader */
     struct origin *offsets;
     size_t offsets_capacity;
