@@ -20,6 +20,7 @@ LOAD, EQUAL, SLOW_SYNCS = 'Load', 'Equal durability', 'Slow syncs'
 LIBRARY = 'The C library, with TLS'
 KEYS, KEY_GOALS = 'Ordered keys', 'Goals for keys'
 MESSAGE_GOALS = 'Goals for cancels, searches and replays'
+FEATURES = 'Features'
 # The first two compare tail latencies, and the last repeats an everyday workload.
 NOT_SUMMARIZED = 'Stalls', 'Neighbours', 'Repeated declarations'
 COLUMNS = {
@@ -41,6 +42,9 @@ COLUMNS = {
     'A silent network': {'service': 'until the delivery, s (one run)'},
     'A sick node': {'sick': 'jobs a second (one run)', 'dead': 'beside a dead node', 'share': 'sick / dead'},
     KEY_GOALS: {'figure': 'measured', 'most': 'goal: at most', 'least': 'goal: at least'},
+    FEATURES: {'size': 'size', 'small': 'at a tenth of it, ms', 'large': 'at that size, ms',
+               'reference': 'reference, ms', 'ratio': 'times the reference', 'ratio_max': 'goal', 'growth': 'growth',
+               'growth_max': 'goal for growth'},
     'Storage': {'figure': 'one run'},
 }
 COLUMNS[MESSAGE_GOALS] = COLUMNS[KEY_GOALS]
@@ -53,6 +57,8 @@ CAPTIONS = {
           'work queue, but with cumulative acks a stream\nthat keeps its messages, as that of Redis does.\n\n',
     'Everyday': 'Unless a row says otherwise, each client has one operation in flight, and queues are synced.\n'
                 'Temporary queues are not durable.\n\n',
+    FEATURES: 'Times are the CPU time of nodes and clients unless noted; over AMQP and HTTP, that of the nodes.\n'
+              '"Plain" publishes and consumes as many messages. "Growth" is the cost of a tenfold input.\n\n',
     'AMQP 1.0': 'The queue is synced. At most 4,000 messages are without a confirm, and the consumer has a credit '
                 'of 2,000.\n\n',
 }

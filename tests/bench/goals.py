@@ -32,16 +32,19 @@ def longest_turn(title: str, ms: float) -> Figure:
     return Figure(f"{title}: the shard's longest turn, ms of CPU", ms, 'most', 25)
 
 
+def build(name: str, folder: Path, link: list[str]) -> Path:
+    harness.run(['cc', '-O2', '-pthread', f'-I{harness.ROOT}/client/include', Path(__file__).parent / f'{name}.c',
+                 *link, '-o', folder / name])
+    return folder / name
+
+
 class Goals:
     def __init__(self, options: argparse.Namespace, link: list[str], run_driver: Driver) -> None:
         self.options, self.link, self.run_driver = options, link, run_driver
         self.program = self.build('keys_load')
 
     def build(self, name: str) -> Path:
-        program: Path = self.options.out / name
-        harness.run(['cc', '-O2', '-pthread', f'-I{harness.ROOT}/client/include', Path(__file__).parent / f'{name}.c',
-                     *self.link, '-o', program])
-        return program
+        return build(name, self.options.out, self.link)
 
     def size(self, full: int) -> int:
         return max(1, round(full * float(self.options.population)))

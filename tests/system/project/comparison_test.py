@@ -17,6 +17,7 @@ import compare_loads as loads  # noqa: E402
 import compare_manual as manual  # noqa: E402
 import compare_report as report  # noqa: E402
 import compare_summary as summary  # noqa: E402
+from features import runner, verdicts  # noqa: E402
 
 BULK = 'publish, consume and ack, 256 B'
 
@@ -97,6 +98,53 @@ class Manual(harness.Case):
             self.assertEqual(result.returncode, 1)
             self.assertIn(reason, result.stderr)
             self.assertEqual((folder / 'README.md').read_text(), page)
+
+
+class Features(harness.Case):
+    def setUp(self):
+        self.folder = Path(self.enterContext(tempfile.TemporaryDirectory()))
+
+    def test_the_rows_do_their_work_at_a_tiny_size(self):
+        """The rows on three nodes repeat the code of others. At this size, a missed goal means nothing."""
+        if 'san.so' in harness.run(['ldd', harness.MAILROOMD]).stdout:
+            self.skipTest('the load programs are built without sanitizers')
+        result = harness.run([harness.ROOT / 'tests/bench/compare', '--parts', 'features', '--brokers', 'mailroom',
+                              '--rounds', 1, '--seconds', 0.01, '--population', 0.0001, '--out', self.folder,
+                              '--match', '^(?!.*three nodes)'], check=False, timeout=10 * harness.PATIENCE)
+        self.assertNotIn('Traceback', result.stderr)
+        self.assertEqual(json.loads((self.folder / 'about.json').read_text())['failures'], [])
+        self.assertCountEqual(json.loads((self.folder / 'compare.json').read_text())[report.FEATURES],
+                              [row.title for row in runner.ROWS if 'three nodes' not in row.title])
+
+    def measured(self, changes):
+        def figures(row):
+            return {'ratio': 0.1, 'ratio_max': row.ratio_max or 5, 'growth': 1, 'growth_max': row.growth_max or 15}
+        return {row.title: {'mailroom': [figures(row) | changes.get(row.name, {})]} for row in runner.ROWS}
+
+    def test_a_ratio_or_a_growth_misses_its_goal_only_above_it(self):
+        rows = self.measured({'headers exchange': {'ratio': 2.1}, 'TTL': {'ratio': 5}, 'peek': {'growth': 40},
+                              'login with a password': {'ratio': 11, 'ratio_max': 0}})
+        self.assertCountEqual(verdicts.missed(rows), ['headers exchange, beside direct: ratio', 'peek: growth'])
+
+    def test_a_run_of_this_part_changes_only_its_table_and_needs_all_rows(self):
+        def write(rows):
+            (self.folder / 'compare.json').write_text(json.dumps({report.FEATURES: rows}))
+            return harness.run([harness.ROOT / 'tests/bench/write_figures', self.folder, '--root', self.folder],
+                               check=False)
+        other, page = '<!-- figures summary -->\nold\n<!-- end -->\n', self.folder / 'docs/performance.md'
+        page.parent.mkdir()
+        page.write_text(f'{other}<!-- figures features -->\n<!-- end -->\n')
+        (self.folder / 'README.md').write_text(other)
+        (self.folder / 'about.json').write_text(json.dumps({'failures': [], 'terms': [], 'origin': 'a command\n'}))
+        rows = self.measured({'files: import': {'ratio': 6}, 'priorities': {'ratio': 4}})
+        self.assertIn('not a full one', write(dict(list(rows.items())[1:])).stderr)
+        self.assertEqual(write(rows).returncode, 0)
+        text = page.read_text()
+        self.assertTrue(text.startswith(other))
+        self.assertEqual(os.listdir(page.parent), [page.name])
+        self.assertIn('| files: import, beside plain | **6.0** | 1.0 | 5 |', text)
+        self.assertIn('| priorities, beside plain | 4.0 | 1.0 | 5 |', text)
+        self.assertEqual(text.count('files:'), 1)
 
 
 class Builds(harness.Case):
