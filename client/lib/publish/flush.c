@@ -7,6 +7,7 @@
 
 static void publisher_flush_begin(mr_client *c, struct flush *f) {
     flush_begin(&c->publishing->backlog, f);
+    regroup_note_flush(c);
     f->reported = c->publishing->reported;
 }
 

@@ -35,6 +35,11 @@ test('client_verdict',
     include_directories: root, dependencies: [base, batch, login, wire, dep_criterion]),
   suite: 'unit', timeout: 60)
 
+test('client_regroup',
+  executable('client_regroup_test', 'regroup_test.c', '../../../client/lib/publish/regroup.c',
+    include_directories: root, dependencies: [base, wire, dep_criterion]),
+  suite: 'unit', timeout: 60)
+
 test('client_histogram',
   executable('client_histogram_test', 'histogram_test.c', '../../../client/cli/histogram.c',
     include_directories: root, dependencies: [base, dep_criterion]),
