@@ -8,6 +8,7 @@
 #include <time.h>
 
 #include "base/check.h"
+#include "base/gamble.h"
 #include "base/minmax.h"
 #include "base/now.h"
 #include "base/units.h"
@@ -31,6 +32,9 @@ struct commit_thread {
     usec_t free_at; /* used by the thread only: the time of the next step of freeing */
     struct job_unsynced unsynced; /* used by the thread that may write; late turns wait here until sync_at */
     usec_t sync_at;
+    usec_t batch_due; /* these three are used by the thread only: see expect_batch */
+    bool has_awaited_batch;
+    struct gamble sharing;
     pthread_t thread;
     pthread_mutex_t mutex;
     pthread_cond_t work;
@@ -84,7 +88,25 @@ static bool wait_for_space(void *thread) {
 }
 
 static usec_t next_sync(const struct commit_thread *t) {
-    return t->unsynced.urgent ? 0 : t->unsynced.last ? t->sync_at : USEC_NEVER;
+    if (!t->unsynced.last)
+        return USEC_NEVER;
+    if (t->unsynced.urgency == URGENCY_LATE)
+        return t->sync_at;
+    return t->unsynced.urgency == URGENCY_SHARED ? t->batch_due : 0;
+}
+
+/* After a sync of messages, their acks and their publishers' next messages arrive almost together. If the acks
+ * began a sync at once, those messages would wait for two syncs. So on a slow disk, the acks wait for at most as
+ * long as the sync took. */
+static void expect_batch(struct commit_thread *t, enum urgency synced, usec_t began) {
+    usec_t ended = monotonic_us(), took = ended - began;
+    if (t->has_awaited_batch && synced == URGENCY_BATCH)
+        gamble_won(&t->sharing);
+    else if (t->has_awaited_batch)
+        gamble_lost(&t->sharing);
+    t->has_awaited_batch = false;
+    bool waits = synced == URGENCY_BATCH && took >= COMMIT_SLOW_SYNC_US && gamble_try(&t->sharing);
+    t->batch_due = waits ? ended + MIN(took, COMMIT_BATCH_WAIT_US_MAX) : 0;
 }
 
 static usec_t next_free_step(const struct commit_thread *t) {
@@ -165,8 +187,12 @@ static bool do_slow_work(struct commit_thread *t) {
         return false;
     }
     bool syncs = written.last;
+    enum urgency urgency = written.urgency;
+    usec_t began = monotonic_us();
     hand_writing_over(t);
     job_sync_turns(&written);
+    if (syncs)
+        expect_batch(t, urgency, began);
     if (t->ready.first) /* only one, so that turns do not wait for all of them */
         job_run_chore(dequeue(&t->ready));
     if (monotonic_us() >= next_free_step(t))
@@ -186,11 +212,13 @@ static void *commit_main(void *arg) {
             t->ready.end = t->chores.end;
             queue_clear(&t->chores);
         }
-        t->unsynced.urgent |= t->stop && t->unsynced.last;
+        if (t->stop && t->unsynced.last)
+            t->unsynced.urgency = URGENCY_NOW;
         bool idle = !turns && !t->ready.first && monotonic_us() < next_sync(t);
         if (idle && t->stop)
             break;
         if (idle && monotonic_us() < next_free_step(t)) {
+            t->has_awaited_batch |= t->unsynced.urgency == URGENCY_SHARED;
             wait_for_work(t, MIN(next_sync(t), next_free_step(t)));
             continue;
         }

@@ -53,6 +53,9 @@ struct disk {
     int (*write)(struct disk *d, struct disk_file *f, uint64_t offset, const struct iovec *pieces,
                  size_t count);
     int (*sync)(struct disk *d, struct disk_file *f);
+    /* Speed up the syncs of the next small appends to a created file. No byte of the file changes. It must not
+     * run during a write to that file. May be NULL. */
+    void (*write_ahead)(struct disk *d, struct disk_file *f);
     int (*sync_folder)(struct disk *d, const char *folder);
     int (*rename)(struct disk *d, const char *from, const char *to); /* replaces `to` */
     int (*remove)(struct disk *d, const char *path);

@@ -24,9 +24,15 @@
 #include "journal/disk.h"
 
 enum { PIECES_MAX = 512, DIRECT_ALIGN_BYTES = 4096 };
+enum { AHEAD_BYTES = 256 << 10, AHEAD_PAGE_BYTES = 4096, SMALL_APPEND_BYTES_MAX = 32 << 10 };
 
 struct disk_file {
     int fd;
+    /* for posix_write_ahead */
+    uint64_t reserved;    /* the size at the creation; 0: write no zeros */
+    uint64_t data_end;    /* no write has gone further */
+    uint64_t checked_end; /* data_end at the previous call */
+    uint64_t zeros_end;
 };
 
 struct disk_lock {
@@ -124,7 +130,7 @@ static int posix_list(struct disk *d, const char *folder, disk_each each, void *
 
 static struct disk_file *file_new(int fd) {
     struct disk_file *f = xmalloc(sizeof *f);
-    f->fd = fd;
+    *f = (struct disk_file){.fd = fd};
     return f;
 }
 
@@ -132,6 +138,10 @@ static int posix_write(struct disk *d, struct disk_file *f, uint64_t offset, con
                        size_t count) {
     WAITS_FOR_STORAGE;
     struct iovec pieces[PIECES_MAX];
+    uint64_t end = offset;
+    for (size_t i = 0; i < count; i++)
+        end += given[i].iov_len;
+    f->data_end = MAX(f->data_end, end);
     while (count > 0) {
         size_t n = count < PIECES_MAX ? count : PIECES_MAX;
         memcpy(pieces, given, n * sizeof *pieces);
@@ -155,6 +165,28 @@ static int posix_write(struct disk *d, struct disk_file *f, uint64_t offset, con
         count -= n;
     }
     return 0;
+}
+
+/* The first sync of a reserved block must also store that the block is in use, and takes about twice as long. So
+ * when small appends reach such a block, zeros follow them, and one sync pays for many. */
+static void posix_write_ahead(struct disk *d, struct disk_file *f) {
+    WAITS_FOR_STORAGE;
+    static const char zeros[AHEAD_PAGE_BYTES];
+    bool is_small = f->data_end - f->checked_end <= SMALL_APPEND_BYTES_MAX;
+    f->checked_end = f->data_end;
+    if (!is_small || f->data_end <= f->zeros_end)
+        return;
+    uint64_t end = MIN(f->data_end + AHEAD_BYTES, f->reserved);
+    f->zeros_end = roundup(f->data_end, sizeof zeros);
+    /* One call for each page, or the cache would make large pages, whose syncs take longer. */
+    while (f->zeros_end + sizeof zeros <= end && pwrite(f->fd, zeros, sizeof zeros, (off_t)f->zeros_end) > 0)
+        f->zeros_end += sizeof zeros;
+}
+
+/* Other file systems copy on write, or are not known to gain. */
+static bool gains_by_zeros(int fd) {
+    struct statfs s;
+    return fstatfs(fd, &s) == 0 && (s.f_type == EXT4_SUPER_MAGIC || s.f_type == XFS_SUPER_MAGIC);
 }
 
 static bool is_copied_on_write(int fd, int *flags) {
@@ -187,6 +219,7 @@ static int posix_create(struct disk *d, const char *path, uint64_t bytes, struct
         return error;
     }
     *out = file_new(fd);
+    (*out)->reserved = gains_by_zeros(fd) ? bytes : 0;
     return 0;
 }
 
@@ -309,6 +342,7 @@ static int posix_remove(struct disk *d, const char *path) {
 
 static int posix_resize(struct disk *d, struct disk_file *f, uint64_t bytes) {
     WAITS_FOR_STORAGE;
+    f->reserved = 0;
     return ftruncate(f->fd, (off_t)bytes) == 0 ? 0 : errno;
 }
 
@@ -338,6 +372,7 @@ static bool posix_trim(struct disk *d, const char *path) {
 static int posix_punch_hole(struct disk *d, struct disk_file *f, uint64_t offset, uint64_t bytes) {
     WAITS_FOR_STORAGE;
     int mode = FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE;
+    f->reserved = 0;
     return fallocate(f->fd, mode, (off_t)offset, (off_t)bytes) == 0 ? 0 : errno;
 }
 
@@ -387,6 +422,7 @@ struct disk *disk_posix(void) {
                                .shrink = posix_shrink,
                                .resize = posix_resize,
                                .trim = posix_trim,
+                               .write_ahead = posix_write_ahead,
                                .punch_hole = posix_punch_hole,
                                .writes_need_space = posix_writes_need_space,
                                .read_device = posix_read_device,

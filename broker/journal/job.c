@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "base/check.h"
+#include "base/minmax.h"
 #include "testing/mutation.h"
 #include "base/xalloc.h"
 #include "journal/scrub_job.h"
@@ -27,7 +28,7 @@ static bool write_turn(struct journal_job *job, uint32_t *dirty) {
 
 static void note_written(const struct journal_job *job, struct job_unsynced *u) {
     u->last = job;
-    u->urgent |= !job->late;
+    u->urgency = MAX(u->urgency, job->urgency);
     job->store->written_ticket = job->ticket;
     if (job->hooks->written)
         job->hooks->written(job->hooks->ctx, job->ticket);
@@ -54,6 +55,8 @@ bool job_write_turns(struct journal_job *list, struct job_unsynced *u) {
         }
         note_written(job, u);
     }
+    if (list && u->segment && u->urgency != URGENCY_LATE)
+        store_write_ahead(list->store, u->segment);
     return !list || !store_failed(list->store);
 }
 

@@ -31,13 +31,20 @@ struct job_hooks {
     void *ctx;
 };
 
+enum urgency {      /* of a turn's sync */
+    URGENCY_LATE,   /* it may wait for JOURNAL_LATE_SYNC_US */
+    URGENCY_SHARED, /* acks and similar entries: on a slow disk, they may wait briefly for the next batch */
+    URGENCY_NOW,
+    URGENCY_BATCH /* now, and the turn has messages */
+};
+
 struct journal_job {
     struct journal_job *next;
     struct store *store;
     const struct job_hooks *hooks;
     enum job_kind kind;
     uint64_t ticket; /* JOB_TURN */
-    bool late;       /* JOB_TURN: its sync may wait for JOURNAL_LATE_SYNC_US */
+    enum urgency urgency; /* JOB_TURN */
     bool write_awaited; /* JOB_TURN: it has an entry of journal_write_entry_late */
     struct job_write *writes;
     size_t writes_count;
@@ -50,7 +57,7 @@ struct journal_job {
 struct job_unsynced {
     const struct journal_job *last; /* NULL: none */
     uint32_t segment;               /* that has unsynced bytes; 0: none */
-    bool urgent;                    /* one of them is not late */
+    enum urgency urgency;           /* the highest */
 };
 
 /* The two halves of job_run_turns. False: the disk failed. */

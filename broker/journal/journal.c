@@ -89,10 +89,11 @@ static void journal_free(struct journal *j) {
 
 /* Unsynced turns hold memory, and their number is limited. So only so many are late in a row. */
 static void choose_lateness(struct journal *j, struct turn *t) {
-    t->late = !t->urgent && j->late_turns < JOURNAL_TURNS_IN_FLIGHT_MAX / 2 &&
-              j->late_bytes + t->bytes < JOURNAL_LATE_BYTES_MAX;
-    j->late_turns = t->late ? j->late_turns + 1 : 0;
-    j->late_bytes = t->late ? j->late_bytes + t->bytes : 0;
+    if (j->late_turns >= JOURNAL_TURNS_IN_FLIGHT_MAX / 2 || j->late_bytes + t->bytes >= JOURNAL_LATE_BYTES_MAX)
+        turn_hurry(t, URGENCY_NOW);
+    bool is_late = t->urgency == URGENCY_LATE;
+    j->late_turns = is_late ? j->late_turns + 1 : 0;
+    j->late_bytes = is_late ? j->late_bytes + t->bytes : 0;
 }
 
 static void submit_turn(struct journal *j) {

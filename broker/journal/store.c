@@ -482,6 +482,15 @@ int store_write(struct store *s, uint32_t number, uint64_t offset, const struct 
     return fail_write(s, error, "write", name);
 }
 
+void store_write_ahead(struct store *s, uint32_t number) {
+    int error;
+    struct store_file *f = s->disk->write_ahead && !store_failed(s) ? file_hold(s, number, &error) : NULL;
+    if (!f)
+        return;
+    s->disk->write_ahead(s->disk, f->file);
+    file_release(s, f);
+}
+
 int store_sync(struct store *s, uint32_t number) {
     char name[32];
     if (store_failed(s))

@@ -137,6 +137,7 @@ int store_begin(struct store *s, uint32_t number, uint32_t bytes);
 int store_write(struct store *s, uint32_t number, uint64_t offset, const struct iovec *pieces, size_t count);
 /* Like store_write, but an error that loses nothing, such as a lack of space, is only returned. */
 int store_try_write(struct store *s, uint32_t number, uint64_t offset, const struct iovec *pieces, size_t count);
+void store_write_ahead(struct store *s, uint32_t number); /* see struct disk */
 int store_sync(struct store *s, uint32_t number);
 /* Write and sync a segment's seal after its data. Without space, this does nothing. */
 int store_seal(struct store *s, uint32_t number, const struct iovec *pieces, size_t count);

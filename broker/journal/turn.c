@@ -207,7 +207,7 @@ static void rotate(struct writer *w, uint64_t space) {
 void writer_rotate(struct writer *w) {
     rotate(w, 0);
     w->turn->bare = false;
-    w->turn->urgent = true;
+    turn_hurry(w->turn, URGENCY_NOW);
 }
 
 /* Open a chunk with room for a record of this size, in a new segment if necessary. */
@@ -243,7 +243,7 @@ struct position writer_add_parts(struct writer *w, struct record *r, const struc
     CHECK(size <= RECORD_BODY_BYTES_MAX);
     make_room(w, record_space(size));
     t->bare = false;
-    t->urgent = true;
+    turn_hurry(t, URGENCY_NOW);
     struct position at = put(w, r, parts, count);
     for (uint32_t i = 0; i < count;
          i++) { /* earlier parts get places within the header, where no record starts */
@@ -261,7 +261,8 @@ void writer_touch(struct writer *w) {
     if (!turn_empty(w->turn))
         return;
     make_room(w, 0);
-    w->turn->bare = w->turn->urgent = true;
+    w->turn->bare = true;
+    turn_hurry(w->turn, URGENCY_NOW);
 }
 
 /* ---- closing ---- */
@@ -290,7 +291,7 @@ struct turn *writer_close_turn(struct writer *w) {
                                   .hooks = w->hooks,
                                   .kind = JOB_TURN,
                                   .ticket = t->ticket,
-                                  .late = t->late,
+                                  .urgency = t->urgency,
                                   .write_awaited = t->write_awaited,
                                   .writes = t->writes,
                                   .writes_count = t->chunks_count};

@@ -52,12 +52,16 @@ struct turn {
     struct journal_job *chores; /* run after the turn */
     struct position end;
     uint64_t bytes;
-    bool urgent; /* somebody waits for its sync */
+    enum urgency urgency;
     bool write_awaited; /* see journal_job */
-    bool late;   /* set before it is closed: see journal_job.late */
     bool bare; /* it has only a FLUSH record */
     struct journal_job job;
 };
+
+static inline void turn_hurry(struct turn *t, enum urgency least) {
+    if (t->urgency < least)
+        t->urgency = least;
+}
 
 /* Where the next record is written. */
 struct writer {

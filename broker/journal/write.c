@@ -19,21 +19,30 @@ struct position journal_put(struct journal *j, struct partition *p, struct recor
     return at;
 }
 
+static void write_entry(struct journal *j, uint64_t partition, struct record r, struct body *body,
+                        enum urgency urgency) {
+    struct partition *p = partition_get(&j->state, partition);
+    CHECK(r.index == partition_last(p) + 1 && r.epoch >= partition_last_epoch(p));
+    enum urgency before = j->writer.turn->urgency;
+    bool is_promise = r.epoch > partition_last_epoch(p); /* as the first entry of an epoch is */
+    struct position at = journal_put(j, p, &r, NULL, 0, body);
+    partition_append(&j->state, p, r.epoch, slot_of(&j->state, at, &r));
+    p->dropped = false;
+    if (!is_promise)
+        j->writer.turn->urgency = before;
+    turn_hurry(j->writer.turn, urgency);
+}
+
 void journal_write_entry(struct journal *j, uint64_t partition, uint64_t epoch, uint64_t index, uint8_t type,
                          struct body *body) {
-    struct partition *p = partition_get(&j->state, partition);
-    CHECK(index == partition_last(p) + 1 && epoch >= partition_last_epoch(p));
     struct record r = {.kind = RECORD_ENTRY, .type = type, .epoch = epoch, .index = index};
-    struct position at = journal_put(j, p, &r, NULL, 0, body);
-    partition_append(&j->state, p, epoch, slot_of(&j->state, at, &r));
-    p->dropped = false;
+    write_entry(j, partition, r, body, type == j->state.batch_type ? URGENCY_BATCH : URGENCY_SHARED);
 }
 
 void journal_write_entry_late(struct journal *j, uint64_t partition, uint64_t epoch, uint64_t index,
                               uint8_t type, struct body *body) {
-    bool urgent = j->writer.turn->urgent || epoch > partition_last_epoch(partition_get(&j->state, partition));
-    journal_write_entry(j, partition, epoch, index, type, body);
-    j->writer.turn->urgent = urgent; /* the first entry of an epoch is also a promise */
+    struct record r = {.kind = RECORD_ENTRY, .type = type, .epoch = epoch, .index = index};
+    write_entry(j, partition, r, body, URGENCY_LATE);
     j->writer.turn->write_awaited = true;
 }
 

@@ -3,7 +3,7 @@ journal_rig = declare_dependency(
   include_directories: include_directories('.'), dependencies: [mem_disk, journal])
 foreach name : ['unreadable',
   'format', 'bad_reads', 'live', 'limits', 'recover_table', 'damage', 'reclaim', 'store', 'thread', 'trash', 'model',
-  'prefetch', 'full', 'staging', 'sharing', 'worth', 'short_seal', 'neighbours', 'stand_in']
+  'prefetch', 'full', 'staging', 'sharing', 'worth', 'short_seal', 'neighbours', 'stand_in', 'syncs']
   test('journal-' + name, executable('journal_' + name + '_test', name + '_test.c',
     include_directories: root, dependencies: [journal_rig, journal, base, dep_criterion]), suite: 'unit', timeout: 60)
 endforeach

@@ -274,6 +274,27 @@ Test(stand_in, late_turns_leave_the_disk_free_for_a_while_after_a_slow_sync) {
     close_and_check();
 }
 
+static void add_ack(void) {
+    struct body *body = rig_body(PARTITION, 1, ++t.entries, BODY_BYTES);
+    journal_write_entry(t.journal, PARTITION, 1, t.entries, TYPE_SETTLEMENT, body);
+    body_drop(body);
+    cr_assert_eq(journal_flush(t.journal), t.entries);
+}
+
+Test(stand_in, an_ack_waits_for_a_batch_after_a_slow_sync_but_not_for_ever) {
+    begin_in_a_sync();
+    add_ack();
+    usleep(COMMIT_BATCH_WAIT_US_MAX); /* the sync is slow */
+    usec_t released_at = monotonic_us();
+    LOCKED(t.released = 1);
+    AWAIT(t.held == 2);
+    cr_expect_geq(monotonic_us() - released_at, COMMIT_BATCH_WAIT_US_MAX);
+    LOCKED(t.released = 2);
+    AWAIT(t.completed == t.entries);
+    journal_close(t.journal);
+    mem_disk_free(t.memory);
+}
+
 Test(stand_in, a_new_segment_waits_for_the_sync_of_the_old_one) {
     begin_in_a_sync();
     uint64_t small = add_written();
