@@ -6,9 +6,11 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <xxhash.h>
 
 #include "base/crc.h"
 #include "client/lib/admin/admin.h"
+#include "client/lib/proxy/proxy.h"
 #include "front/access.h"
 #include "model/exchange_arguments.h"
 
@@ -171,6 +173,19 @@ static bool may_name_alternate(struct declarer *d, const struct exchange_request
            declare_permitted(d, MAY_FEED, "exchange", alternate);
 }
 
+bool exchange_is_repeated(struct declarer *d, struct exchange_request *x) {
+    if (!x->creation)
+        return false;
+    struct encoder bytes = {0};
+    exchange_change_encode(x->creation, &bytes);
+    x->digest = XXH3_64bits_withSeed(bytes.data, bytes.size, access_of(d->client).rights);
+    encoder_free(&bytes);
+    if (!proxy_recall_declaration(d->client, x->exchange.stored, x->digest, &x->version))
+        return false;
+    unbound_declared(d->unbound, x->creation);
+    return true;
+}
+
 bool declare_exchange(struct declarer *d, struct exchange_request *x) {
     const char *name = x->exchange.declared;
     if (!x->creation)
@@ -186,6 +201,8 @@ bool declare_exchange(struct declarer *d, struct exchange_request *x) {
     int code = internal_exchange_change(d->client, x->creation, MR_TIMEOUT_DEFAULT, &d->error);
     if (code == MR_OK)
         unbound_declared(d->unbound, x->creation);
+    if (code == MR_OK && x->digest)
+        proxy_remember_declaration(d->client, x->exchange.stored, x->digest, x->version);
     return code == MR_EEXISTS ? compare(d, x) : code == MR_OK;
 }
 

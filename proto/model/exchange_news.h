@@ -23,6 +23,10 @@ enum {
 #define EXCHANGE_HIDDEN_MARK    '?'
 #define EXCHANGE_HIDDEN_MAILBOX "-" /* what the client publishes to instead, to be denied */
 
+/* A client may ask for an exchange's name after this mark. It then gets none of the exchange, but an update
+ * whenever the exchange is created, changed or deleted. Changes of bindings cause no update. */
+#define EXCHANGE_BARE_MARK "="
+
 /* ---- edits ---- */
 
 /* An edit is an exchange_change: see exchanges_edit. b NULL: an edit of the exchange itself. */

@@ -52,7 +52,10 @@ static void start(struct channel *ch, struct change *x, exchange_rule *rule) {
     x->call.patient = rule == declare_exchange || rule == declare_binding;
     if (x->call.by.code)
         channel_fail(ch, x->call.by.code, x->call.method, "%s", x->call.by.error.text);
-    if (ch->closing) {
+    bool is_done = !ch->closing && rule == declare_exchange && exchange_is_repeated(&x->call.by, &x->request);
+    if (is_done)
+        send_reply(ch, &x->call);
+    if (is_done || ch->closing) {
         release(&x->call);
         free(x);
     } else {

@@ -161,7 +161,9 @@ int management_request(struct engine *e, pn_link_t *link, mr_error *error) {
     m->request.by.unbound = &c->unbound;
     m->request.by.user = c->user;
     m->request.by.peer = c->stream.peer;
-    if (!jobs_add(c->server->jobs, &m->job)) {
+    if (topology_prepare(&m->request)) {
+        loop_post(c->server->loop, &m->job.event);
+    } else if (!jobs_add(c->server->jobs, &m->job)) {
         management_free(m);
         return MR_EBUSY;
     }

@@ -106,7 +106,7 @@ static bool remove_queue(struct topology_request *r) {
 
 /* ---- exchanges and bindings ---- */
 
-static bool put_exchange(struct topology_request *r) {
+static bool read_exchange(struct topology_request *r) {
     amqp_exchange_declare_t m = {.type = bytes_text("direct"),
                                  .durable = flag(r, "durable", true),
                                  .auto_delete = flag(r, "auto_delete", false),
@@ -115,7 +115,11 @@ static bool put_exchange(struct topology_request *r) {
     struct amqp_value type;
     if (amqp_find(&r->body, "type", &type))
         m.type = (amqp_bytes_t){type.size, (void *)type.data};
-    return exchange_read(&r->by, &m, &r->pool, &r->x) && declare_exchange(&r->by, &r->x);
+    return exchange_read(&r->by, &m, &r->pool, &r->x);
+}
+
+static bool put_exchange(struct topology_request *r) {
+    return !r->by.error.code && declare_exchange(&r->by, &r->x);
 }
 
 static bool remove_exchange(struct topology_request *r) {
@@ -272,6 +276,13 @@ static int status_of(const struct declarer *d) {
     default:
         return error->advice == MR_FATAL ? 400 : 503;
     }
+}
+
+bool topology_prepare(struct topology_request *r) {
+    bool is_done = r->run == put_exchange && read_exchange(r) && exchange_is_repeated(&r->by, &r->x);
+    if (is_done)
+        amqp_write_null(&r->result);
+    return is_done;
 }
 
 void topology_run(struct topology_request *r) {

@@ -33,6 +33,8 @@ struct topology_request {
 /* Pure. `body` is one encoded value, or empty. An invalid request gets its error from topology_run. */
 void topology_read(struct topology_request *r, const char *vhost, amqp_bytes_t method, amqp_bytes_t path,
                    amqp_bytes_t body);
+/* Call it once the client is set. Does not wait. True: the request is done, and needs no topology_run. */
+bool topology_prepare(struct topology_request *r);
 /* Waits for the cluster. */
 void topology_run(struct topology_request *r);
 void topology_free(struct topology_request *r);

@@ -158,8 +158,21 @@ bool view_rights_changed(struct view *v) {
     return changed;
 }
 
+static void outdate_all(struct watched *of, void (*outdated)(struct view *v)) {
+    for (struct watch *w; of && (w = of->current);) {
+        outdate(w);
+        outdated(w->view);
+    }
+}
+
 void views_edit(struct gateway *g, const struct exchange_change *edit, void (*outdated)(struct view *v)) {
     struct watched *of;
+    if (edit->action == EXCHANGE_CREATE || edit->action == EXCHANGE_DELETE) {
+        char bare[sizeof EXCHANGE_BARE_MARK + NAME_BYTES_MAX];
+        snprintf(bare, sizeof bare, EXCHANGE_BARE_MARK "%s", edit->exchange);
+        HASH_FIND_STR(g->routes->watched, bare, of);
+        outdate_all(of, outdated);
+    }
     HASH_FIND_STR(g->routes->watched, edit->exchange, of);
     if (!of)
         return;
@@ -180,10 +193,7 @@ void views_edit(struct gateway *g, const struct exchange_change *edit, void (*ou
         of->log_start = log_end(of);
         encoder_free(&of->log);
     }
-    for (struct watch *w; (w = of->current);) {
-        outdate(w);
-        outdated(w->view);
-    }
+    outdate_all(of, outdated);
 }
 
 /* ---- updates ---- */
@@ -326,7 +336,8 @@ bool view_update(struct view *v, bool only_small) {
         uint64_t position = w->position;
         if (only_small && v->update.size + missing_bytes(w) > SMALL_UPDATE_BYTES)
             return false;
-        w->may_publish = rights_on_exchange(v->session, MAY_PUBLISH, w->of->name, NULL);
+        bool is_bare = w->of->name[0] == EXCHANGE_BARE_MARK[0];
+        w->may_publish = !is_bare && rights_on_exchange(v->session, MAY_PUBLISH, w->of->name, NULL);
         if (rights_pending(v->session))
             return false;
         w->open |= w->may_publish;
@@ -334,6 +345,8 @@ bool view_update(struct view *v, bool only_small) {
         DL_APPEND(w->of->current, w);
         w->outdated = false;
         w->position = log_end(w->of);
+        if (is_bare)
+            continue;
         if (!w->open && !rights_see_host_of(v->session, w->of->name))
             add_closed(w);
         else if (!add_missing(w, position))

@@ -263,6 +263,21 @@ size_t proxy_trace(mr_client *client, const char *exchange, const char *key, con
     return count;
 }
 
+bool proxy_recall_declaration(mr_client *client, const char *exchange, uint64_t digest, uint64_t *version) {
+    struct declaration_key key = {.digest = digest};
+    client_lock(client);
+    bool is_known = router_recall(client, exchange, &key);
+    client_unlock(client);
+    *version = key.version;
+    return is_known;
+}
+
+void proxy_remember_declaration(mr_client *client, const char *exchange, uint64_t digest, uint64_t version) {
+    client_lock(client);
+    router_remember(client, exchange, (struct declaration_key){digest, version});
+    client_unlock(client);
+}
+
 bool proxy_is_internal(mr_client *client, const char *exchange) {
     client_lock(client);
     const struct exchange *e = exchanges_find(router_exchanges(client), exchange);

@@ -3,12 +3,22 @@
 """A declaration that changes nothing writes nothing and makes no event, but has the guarantees of the first one."""
 
 import concurrent.futures
+import re
 import signal
+from pathlib import Path
 
 import pika
+from proton import Message
+from proton.reactor import AtMostOnce
 
 import harness
 from harness import until
+
+REPEATS = 6  # then the amqp process answers an exchange's declaration by itself
+
+
+def sleeps(pid):
+    return int(re.search(r'^voluntary_ctxt_switches:\s+(\d+)', Path(f'/proc/{pid}/status').read_text(), re.M)[1])
 
 
 def declare(channel):
@@ -51,17 +61,62 @@ class Repeats(harness.Case):
         own, other = self.channel(cluster['n1']), self.channel(cluster['n2'])
         for remove in (lambda: other.exchange_delete('events'), lambda: other.queue_delete('orders'),
                        lambda: other.queue_unbind('orders', 'events', 'order.*')) * 10:
-            for _ in range(2):
+            for _ in range(REPEATS):
                 declare(own)
             remove()
             declare(own)
             other.basic_publish('events', 'order.new', b'order', mandatory=True)
 
+    def test_the_amqp_process_answers_without_the_gateway(self):
+        node = self.start(1)['n1']
+        channel, link = self.channel(node), node.proton()
+        self.addCleanup(link.close)
+        sender, receiver = (create('/management', name='pair', options=AtMostOnce())
+                            for create in (link.create_sender, link.create_receiver))
+
+        def put(kind):
+            sender.send(Message({'type': kind}, id=1, subject='PUT', address='/exchanges/events', reply_to='$me'))
+            return receiver.receive().subject
+        for call in lambda: channel.exchange_declare('events', 'topic', durable=True), lambda: put('topic'):
+            before = sleeps(node.pids('gateway')[0])
+            for _ in range(1000):
+                call()
+            self.assertLess(sleeps(node.pids('gateway')[0]) - before, 500)
+        self.assertEqual((put('topic'), put('fanout'), put('no such type')), ('204', '409', '400'))
+
+    def test_an_exchange_that_was_replaced_or_has_ended_is_seen(self):
+        cluster = self.start(3)
+        own, other = self.channel(cluster['n1']), self.channel(cluster['n2'])
+        other.queue_declare('orders', durable=True)
+        for _ in range(3):
+            for _ in range(REPEATS):
+                own.exchange_declare('brief', 'fanout', auto_delete=True)
+            other.queue_bind('orders', 'brief')  # this fails unless the declaration has brought the exchange back
+            other.queue_unbind('orders', 'brief')
+        for _ in range(REPEATS):
+            own.exchange_declare('events', 'topic')
+        other.exchange_delete('events')
+        other.exchange_declare('events', 'direct')
+        with self.assertRaisesRegex(pika.exceptions.ChannelClosedByBroker, "inequivalent arg 'type'"):
+            own.exchange_declare('events', 'topic')
+
+    def test_each_declaration_needs_the_right_of_its_user(self):
+        cluster = self.start(1, tls=True)
+        owner, reader = cluster.user('owner', '--manage events'), cluster.user('reader', '--consume events')
+        own, other = (self.enterContext(cluster['n1'].pika(user)).channel() for user in (owner, reader))
+        for _ in range(REPEATS):
+            own.exchange_declare('events', 'topic')
+        with self.assertRaisesRegex(pika.exceptions.ChannelClosedByBroker, 'ACCESS_REFUSED'):
+            other.exchange_declare('events', 'topic')
+        cluster.cli('user update owner --manage other')
+        with self.assertRaisesRegex(pika.exceptions.ChannelClosedByBroker, 'ACCESS_REFUSED'):
+            own.exchange_declare('events', 'topic')
+
     def test_a_node_that_has_slept_through_a_deletion_does_not_answer_from_its_old_table(self):
         cluster = self.start(3)
         sleeper, other = (node for node in cluster.nodes if node is not cluster.controller())
         own = self.channel(sleeper)
-        for _ in range(2):
+        for _ in range(REPEATS):
             declare(own)
         sleeper.signal(signal.SIGSTOP, 'controller')
         other.cli('exchange delete events')
