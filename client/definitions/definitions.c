@@ -18,7 +18,7 @@ static struct apply begin(mr_client *client, const struct definitions_options *o
                                           .errors = json_array(),
                                           .left_out = json_array(),
                                           .price = price_new(client)};
-    return (struct apply){.client = client, .options = options, .result = result};
+    return (struct apply){.client = client, .options = options, .result = result, .sent.flight = {client}};
 }
 
 void definitions_result_free(struct definitions_result *result) {
@@ -30,22 +30,6 @@ void definitions_result_free(struct definitions_result *result) {
     json_decref(result->left_out);
     price_free(result->price);
     mr_info_free(result->exported);
-}
-
-void apply_note(struct apply *a, const char *verb, const char *format, ...) {
-    char details[DOCUMENT_TEXT_BYTES], text[3 * DOCUMENT_TEXT_BYTES];
-    if (a->error.code)
-        return;
-    va_list args;
-    va_start(args, format);
-    vsnprintf(details, sizeof details, format, args);
-    va_end(args);
-    snprintf(text, sizeof text, "%s %s%s", verb, a->document->place, details);
-    json_array_append_new(a->result->changes, json_name(text));
-    if (strcmp(verb, "create") != 0 && strcmp(verb, "bind") != 0)
-        json_array_append_new(a->result->altered, json_name(text));
-    if (a->writes && a->options->on_change)
-        a->options->on_change(a->options->arg, text);
 }
 
 void apply_skip(struct apply *a, const char *format, ...) {
@@ -172,18 +156,26 @@ static void run_pass(struct apply *a) {
     a->exchanges = (struct exchanges){0};
     if (!a->existing.by_name)
         internal_exchanges(a->client, NULL, MR_TIMEOUT_DEFAULT, &a->exchanges, &a->error);
+    existing_prefetch_mailboxes(a);
     price_plan_exchanges(a->result->price, &a->exchanges);
     vhosts_apply(a);
+    apply_await(a);
     policies_apply(a);
+    apply_await(a);
     mailboxes_apply(a);
+    existing_prefetch_exchanges(a, exchanges);
     exchanges_apply(a, exchanges); /* dead letters that wait for a new exchange need its bindings soon */
+    apply_await(a);
     bindings_apply(a, exchanges);
+    apply_await(a);
     postponed_apply(a);
     json_t *cautions = a->writes || !is_good(a) ? NULL : cautions_of_price(a->result->price, true);
     json_array_extend(a->result->warnings, cautions);
     json_decref(cautions);
     vhosts_finish(a);
+    apply_await(a);
     users_apply(a, users);
+    apply_await(a);
     price_plan_exchanges(a->result->price, NULL);
     exchanges_free(&a->exchanges);
 }
@@ -200,6 +192,9 @@ static void collect_errors(const struct apply *a) {
         r->error = a->error;
         snprintf(text, sizeof text, "%s%s%s", d->place, d->place[0] ? ": " : "", a->error.text);
         json_array_append_new(r->errors, json_name(text));
+        if (a->sent.unknown)
+            json_array_append_new(
+                r->errors, json_sprintf("later changes that may have been made: %zu", a->sent.unknown));
     } else if (d->errors_count) {
         r->error.code = MR_EINVALID;
         snprintf(r->error.text, sizeof r->error.text, "%s", json_string_value(json_array_get(d->errors, 0)));

@@ -84,6 +84,29 @@ json_t *exchanges_export(mr_client *client, json_t *mailboxes, mr_error *error) 
 
 /* ---- apply ---- */
 
+struct exchange_write {
+    struct write write;
+    struct exchange_change change;
+    struct encoder room; /* of its arguments */
+};
+
+static int exchange_write(mr_client *client, void *write, mr_error *error) {
+    return internal_exchange_change(client, &((struct exchange_write *)write)->change, MR_TIMEOUT_DEFAULT,
+                                    error);
+}
+
+static bool exchange_written(struct apply *a, void *write) {
+    encoder_free(&((struct exchange_write *)write)->room);
+    return true;
+}
+
+/* Takes over *room. */
+static struct exchange_write write_of(const struct exchange_change *c, struct encoder *room) {
+    const struct exchange_write w = {{sizeof w, exchange_write, exchange_written}, *c, *room};
+    *room = (struct encoder){0};
+    return w;
+}
+
 /* True: the cluster needs the change. */
 static bool try_change(struct apply *a, json_t *source, struct exchange_change *c) {
     struct err_detail detail;
@@ -204,9 +227,8 @@ static void exchange_apply(struct apply *a, const char *name, json_t *exchange) 
     if (found)
         warn_if_kept(a, found, &c);
     if (try_change(a, exchange, &c)) {
-        if (a->writes)
-            internal_exchange_change(a->client, &c, MR_TIMEOUT_DEFAULT, &a->error);
-        apply_note(a, found ? "update" : "create", "%s", found ? ": record its declaration" : "");
+        struct exchange_write w = write_of(&c, &room);
+        apply_write(a, &w.write, found ? "update" : "create", "%s", found ? ": record its declaration" : "");
     }
     encoder_free(&room);
 }
@@ -275,10 +297,9 @@ static void binding_add(struct apply *a, json_t *binding, struct exchange_change
     size_t before = a->exchanges.bindings_count;
     if (valid && try_change(a, binding, c)) {
         vhosts_count(a, c->exchange, VHOST_BINDINGS, a->exchanges.bindings_count > before);
-        if (a->writes)
-            internal_exchange_change(a->client, c, MR_TIMEOUT_DEFAULT, &a->error);
-        apply_note(a, "bind", " to %s %s%s%s", c->binding.to_exchange ? "exchange" : "mailbox",
-                   c->binding.mailbox, c->binding.key[0] ? ", key " : "", c->binding.key);
+        struct exchange_write w = write_of(c, &room);
+        apply_write(a, &w.write, "bind", " to %s %s%s%s", c->binding.to_exchange ? "exchange" : "mailbox",
+                    c->binding.mailbox, c->binding.key[0] ? ", key " : "", c->binding.key);
     }
     encoder_free(&room);
 }

@@ -47,6 +47,18 @@ const mr_declared *existing_mailbox(struct apply *a, const char *name) {
     return info ? info->declared : NULL;
 }
 
+void existing_prefetch_mailboxes(struct apply *a) {
+    const char *names[SMALL_ENTRIES_MAX], *name;
+    json_t *unused;
+    size_t count = 0;
+    json_object_foreach(a->defined, name, unused) {
+        if (count < SMALL_ENTRIES_MAX)
+            names[count++] = name;
+    }
+    if (count > 1 && !a->existing.view.all && !a->error.code)
+        view_prefetch(&a->existing.view, names, count);
+}
+
 /* ---- exchanges ---- */
 
 static void add_binding(struct exchanges *table, const struct exchange *e, const struct binding *b) {
@@ -67,13 +79,69 @@ static void add_exchanges(struct exchanges *table, const struct exchanges *more)
     }
 }
 
+struct part {
+    struct apply *apply;
+    struct exchange_change like;
+    struct exchanges table;
+};
+
+enum { PART_ID_BYTES = 2 * (NAME_BYTES_MAX + 1) + EXCHANGE_KEY_BYTES_MAX + 1 };
+
+static const char *part_id(const struct exchange_change *like, char out[PART_ID_BYTES]) {
+    snprintf(out, PART_ID_BYTES, "%s %s %s", like->exchange, like->binding.mailbox, like->binding.key);
+    return out;
+}
+
+static int part_run(mr_client *client, void *job, mr_error *error) {
+    struct part *p = job;
+    return internal_exchanges(client, &p->like, MR_TIMEOUT_DEFAULT, &p->table, error);
+}
+
+static void part_done(void *job, const mr_error *error) {
+    struct part *p = job;
+    char id[PART_ID_BYTES];
+    add_exchanges(&p->apply->exchanges, &p->table);
+    exchanges_free(&p->table);
+    if (!error->code)
+        json_object_set_new_nocheck(p->apply->existing.fetched, part_id(&p->like, id), json_true());
+}
+
 static void fetch_part(struct apply *a, const struct exchange_change *like) {
-    struct exchanges part = {0};
+    char id[PART_ID_BYTES];
+    if (!a->existing.by_name || a->error.code || json_object_get(a->existing.fetched, part_id(like, id)))
+        return;
+    struct part p = {a, *like};
+    part_run(a->client, &p, &a->error);
+    part_done(&p, &a->error);
+}
+
+static void prefetch_part(struct apply *a, struct flight *flight, const char *exchange, json_t *binding) {
+    const char *key = json_string_value(document_get(binding, "key"));
+    const char *mailbox = json_string_value(document_get(binding, "mailbox"));
+    struct part p = {a};
+    if (binding && !(mailbox && name_valid(mailbox)))
+        return;
+    name_copy(p.like.exchange, exchange);
+    name_copy(p.like.binding.mailbox, mailbox ? mailbox : "");
+    snprintf(p.like.binding.key, sizeof p.like.binding.key, "%s", key ? key : "");
+    flight_add(flight, part_run, part_done, &p, sizeof p);
+}
+
+void existing_prefetch_exchanges(struct apply *a, json_t *exchanges) {
+    struct flight flight = {a->client};
+    const char *name;
+    json_t *exchange, *binding;
+    size_t i;
+    a->existing.fetched = document_keep(a->document, json_object(), 0);
     if (!a->existing.by_name || a->error.code)
         return;
-    internal_exchanges(a->client, like, MR_TIMEOUT_DEFAULT, &part, &a->error);
-    add_exchanges(&a->exchanges, &part);
-    exchanges_free(&part);
+    json_object_foreach(exchanges, name, exchange) {
+        prefetch_part(a, &flight, name, NULL);
+        json_array_foreach(document_get(exchange, "bindings"), i, binding) {
+            prefetch_part(a, &flight, name, binding);
+        }
+    }
+    flight_finish(&flight);
 }
 
 const struct exchange *existing_exchange(struct apply *a, const char *name) {

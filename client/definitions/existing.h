@@ -15,11 +15,16 @@ struct apply;
 struct existing { /* starts as 0 */
     bool by_name;
     struct cluster_view view;
+    json_t *fetched; /* the parts of a->exchanges that this pass has, as a set; the document owns it */
     json_t *totals; /* vhosts.c: by prefix and limit, with what the document adds; the document owns it */
 };
 
 void existing_begin(struct apply *a);
 void existing_free(struct existing *e);
+
+/* These two ask at once for the entries of a small document. The calls below report errors. */
+void existing_prefetch_mailboxes(struct apply *a);
+void existing_prefetch_exchanges(struct apply *a, json_t *exchanges);
 
 /* As it was when it was first asked for. NULL: it did not exist. */
 const mr_declared *existing_mailbox(struct apply *a, const char *name);

@@ -2,7 +2,8 @@ definitions_sources = files(
   'definitions.c', 'document.c', 'exchanges.c', 'existing.c', 'guess.c', 'mailboxes.c', 'passwords.c', 'policies.c',
   'applied.c', 'cautions.c',
   'change_plan.c', 'policy_limits.c', 'postponed.c', 'price.c', 'streams.c',
-  'rabbitmq.c', 'rabbitmq_policies.c', 'rabbitmq_users.c', 'rabbitmq_vhosts.c', 'users.c', 'values.c', 'vhosts.c')
+  'rabbitmq.c', 'rabbitmq_policies.c', 'rabbitmq_users.c', 'rabbitmq_vhosts.c', 'users.c', 'values.c', 'vhosts.c',
+  'writes.c')
 definitions_dependencies = [client_json, expression, login]
 
 # Without libyaml, definitions files are JSON.

@@ -19,10 +19,18 @@ struct postponed {
     enum turn { TURN_OPEN, TURN_HARMLESS, TURN_COSTLY = TURN_HARMLESS + HARMLESS_TURNS, TURN_NEVER } turn;
 };
 
-static void make(struct apply *a, const struct change *c, const char *verb, const char *details) {
-    if (a->writes)
-        change_make(a->client, c, &a->error);
-    apply_note(a, verb, "%s", details);
+struct change_write {
+    struct write write;
+    struct change change;
+};
+
+static int change_write(mr_client *client, void *write, mr_error *error) {
+    return change_make(client, &((struct change_write *)write)->change, error);
+}
+
+static void make(struct apply *a, const struct change *c, bool alone, const char *verb, const char *details) {
+    struct change_write w = {{sizeof w, change_write, .alone = alone}, *c};
+    apply_write(a, &w.write, verb, "%s", details);
 }
 
 /* Among policies of equal priority the oldest applies, so new ones must keep their order. A replaced policy
@@ -56,7 +64,7 @@ void apply_change(struct apply *a, const struct change *c, const char *verb, con
     if (a->writes && all->passed < all->count && all->items[all->passed].number == number) {
         all->passed++;
     } else if (a->writes || add_if_harmless(a, c, all->count)) {
-        make(a, c, verb, details);
+        make(a, c, false, verb, details);
     } else {
         xgrow(&all->items, &all->capacity, all->count + 1, sizeof *all->items);
         all->items[all->count++] =
@@ -84,7 +92,7 @@ static bool take_turn(struct apply *a, enum turn turn) {
         if (p->turn == TURN_OPEN)
             p->turn = decide(a, i, turn);
         if (p->turn == turn)
-            make(a, &p->change, p->verb, p->details);
+            make(a, &p->change, true, p->verb, p->details); /* its price counts on the earlier ones */
         has_change |= p->turn == turn;
     }
     return has_change;

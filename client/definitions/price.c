@@ -30,6 +30,7 @@ struct attempt {
     struct price *price;
     enum price_limit limit;
     mr_error *error;
+    struct flight flight;
     bool refused;
     struct altered {
         struct change_plan_mailbox *mailbox;
@@ -252,55 +253,99 @@ static void follow_dead_letters(struct price *p, struct planned_mailbox *next) {
     find_crowded_target(p, p->plan.planned_exchanges, next);
 }
 
-static mr_price count(struct price *p, const struct change_plan_mailbox *m,
-                      const struct planned_mailbox *next, mr_error *error) {
-    const struct mailbox_settings now = internal_in_force(m->info->declared);
+/* The price of a mailbox's next state. */
+struct question {
+    struct price *price;
+    const struct change_plan_mailbox *mailbox;
+    const struct planned_mailbox *next;
+    bool needs_leaders, drops_unrouted, retains_less;
+    mr_price answer;
+    struct attempt *attempt;         /* of alter */
+    struct planned_mailbox *planned; /* likewise: `next`, which gets the answer */
+};
+
+static struct mailbox_settings settings_to_ask(const struct planned_mailbox *next) {
     struct mailbox_settings asked = next->in_force;
-    mr_price price = {0};
-    const mr_price *reply;
     asked.forwards_refused = false; /* it removes nothing */
     if (next->loses_route)
         asked.dead_letter_exchange[0] = asked.dead_letter_key[0] = 0;
-    bool retains = settings_retain(&now);
-    if ((!next->deleted && !settings_may_remove(&now, &asked)) ||
-        known_from_stats(p, m->name, retains, &price))
-        return price;
-    bool drops_unrouted = now.keeps_unrouted && !next->in_force.keeps_unrouted;
-    int code = internal_mailbox_price(p->plan.view.client, m->name, next->deleted ? NULL : &asked,
-                                      drops_unrouted, MR_TIMEOUT_DEFAULT, &reply, error);
-    price = reply ? *reply : (mr_price){.incomplete = code != MR_ENOTFOUND};
-    if (code == MR_ENOTFOUND || code == MR_EDENIED)
-        error->code = MR_OK;
-    if (price.incomplete && p->asked < ASKED_SINGLY)
-        p->asked = ASKED_SINGLY;
+    return asked;
+}
+
+static struct question question_of(struct price *p, const struct change_plan_mailbox *m,
+                                   const struct planned_mailbox *next) {
+    const struct mailbox_settings now = internal_in_force(m->info->declared), asked = settings_to_ask(next);
+    struct question q = {p, m, next, .drops_unrouted = now.keeps_unrouted && !asked.keeps_unrouted,
+                         .retains_less = settings_retain_less(&now, &asked)};
+    q.needs_leaders = (next->deleted || settings_may_remove(&now, &asked)) &&
+                      !known_from_stats(p, m->name, settings_retain(&now), &q.answer);
+    return q;
+}
+
+static int ask(mr_client *client, void *question, mr_error *error) {
+    struct question *q = question;
+    const mr_price *reply;
+    if (!q->needs_leaders)
+        return MR_OK;
+    const struct mailbox_settings asked = settings_to_ask(q->next);
+    int code = internal_mailbox_price(client, q->mailbox->name, q->next->deleted ? NULL : &asked,
+                                      q->drops_unrouted, MR_TIMEOUT_DEFAULT, &reply, error);
+    q->answer = reply ? *reply : (mr_price){.incomplete = code != MR_ENOTFOUND};
+    if (q->answer.incomplete && code != MR_ECANCELLED && q->price->asked < ASKED_SINGLY)
+        q->price->asked = ASKED_SINGLY;
     /* an upper bound leaves out the retained messages */
-    price.incomplete |= price.at_most && settings_retain_less(&now, &next->in_force);
-    price.at_most |= next->route_unsure;
+    q->answer.incomplete |= q->answer.at_most && q->retains_less;
+    q->answer.at_most |= q->next->route_unsure;
     mr_info_free(reply);
-    return price;
+    return error->code = code == MR_ENOTFOUND || code == MR_EDENIED ? MR_OK : code;
+}
+
+static mr_price count(struct price *p, const struct change_plan_mailbox *m,
+                      const struct planned_mailbox *next, mr_error *error) {
+    struct question q = question_of(p, m, next);
+    ask(p->plan.view.client, &q, error);
+    return q.answer;
+}
+
+static bool goes_on(const struct attempt *a) {
+    return !a->refused && !a->error->code;
 }
 
 /* A later change does not bring back what an earlier one has removed, so the highest price stays. */
+static void on_answer(void *question, const mr_error *error) {
+    const struct question *q = question;
+    struct attempt *a = q->attempt;
+    struct planned_mailbox *next = q->planned;
+    char text[PRICE_TEXT_BYTES];
+    if (!goes_on(a))
+        return;
+    if (error->code)
+        *a->error = *error;
+    if (q->answer.removed >= next->price.removed) {
+        next->price = q->answer;
+        next->costliest = retention_of(&next->in_force);
+    }
+    if (next->price.dead_letters)
+        follow_dead_letters(a->price, next);
+    a->refused = exceeds(&q->answer, a->limit);
+    if (!a->refused)
+        return;
+    json_t *json = mailbox_json(q->mailbox, next);
+    snprintf(a->price->refusal, sizeof a->price->refusal, "in mailbox %s, it %s", q->mailbox->name,
+             price_text(json, false, text));
+    json_decref(json);
+}
+
+/* The attempt has the result after flight_finish. */
 static void alter(struct attempt *a, struct change_plan_mailbox *m, const struct planned_mailbox *next) {
     struct planned_mailbox *copy = memcpy(xmalloc(sizeof *copy), next, sizeof *copy);
-    char text[PRICE_TEXT_BYTES];
     xgrow(&a->items, &a->capacity, a->count + 1, sizeof *a->items);
     a->items[a->count++] = (struct altered){m, copy};
     judge_route(a->price, m, copy);
-    mr_price price = count(a->price, m, copy, a->error);
-    if (price.removed >= next->price.removed) {
-        copy->price = price;
-        copy->costliest = retention_of(&next->in_force);
-    }
-    if (copy->price.dead_letters)
-        follow_dead_letters(a->price, copy);
-    a->refused = exceeds(&price, a->limit);
-    if (!a->refused)
-        return;
-    json_t *json = mailbox_json(m, copy);
-    snprintf(a->price->refusal, sizeof a->price->refusal, "in mailbox %s, it %s", m->name,
-             price_text(json, false, text));
-    json_decref(json);
+    struct question q = question_of(a->price, m, copy);
+    q.attempt = a;
+    q.planned = copy;
+    flight_add(&a->flight, ask, on_answer, &q, sizeof q);
 }
 
 bool price_is_transient(struct price *p, const struct change_plan_mailbox *stream, mr_error *error) {
@@ -339,10 +384,6 @@ void price_plan_exchanges(struct price *p, const struct exchanges *table) {
     p->plan.planned_exchanges = table;
 }
 
-static bool goes_on(const struct attempt *a) {
-    return !a->refused && !a->error->code;
-}
-
 static void check(struct attempt *a, enum err code, const struct err_detail *detail) {
     a->error->code = (int)code;
     if (code != ERR_OK)
@@ -366,6 +407,7 @@ static void try_policy(struct attempt *a, const struct change *c) {
         change_plan_derive(plan, m, &tried, &next);
         alter(a, m, &next);
     }
+    flight_finish(&a->flight);
     if (goes_on(a))
         check(a, (tried.deleted ? policies_remove : policies_put)(&plan->policies, &tried.policy, &detail),
               &detail);
@@ -416,7 +458,7 @@ static void try_deletion(struct attempt *a, const char *vhost) {
 }
 
 bool price_add(struct price *p, const struct change *c, enum price_limit limit, mr_error *error) {
-    struct attempt a = {.price = p, .limit = limit, .error = error};
+    struct attempt a = {.price = p, .limit = limit, .error = error, .flight = {p->plan.view.client}};
     *error = (mr_error){0};
     if (c->kind == CHANGE_MAILBOX_UPDATE)
         try_update(&a, c);
@@ -424,6 +466,7 @@ bool price_add(struct price *p, const struct change *c, enum price_limit limit, 
         try_deletion(&a, c->name);
     else
         try_policy(&a, c);
+    flight_finish(&a.flight);
     bool added = goes_on(&a);
     for (size_t i = 0; i < a.count; i++) {
         free(added ? a.items[i].mailbox->planned : a.items[i].planned);

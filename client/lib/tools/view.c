@@ -130,6 +130,47 @@ static void look_up_or_list(struct cluster_view *v, struct view_mailbox *m, mr_e
     }
 }
 
+struct lookup {
+    const struct cluster_view *view;
+    struct view_mailbox *mailbox;
+    const mr_mailbox_info *info;
+    mr_error outcome;
+    usec_t quick_until;
+};
+
+static int lookup_run(mr_client *client, void *job, mr_error *error) {
+    struct lookup *l = job;
+    bool may_list = l->view->lists_when_slow;
+    int code = mr_mailbox_show(client, l->mailbox->name, may_list ? SLOW_LOOKUP_MS_MAX : l->view->timeout_ms,
+                               &l->info, &l->outcome);
+    if (may_list && clock_now() > l->quick_until)
+        return MR_ETIMEOUT;
+    return code == MR_ENOTFOUND || (code == MR_EDENIED && !may_list) ? MR_OK : code;
+}
+
+static void lookup_done(void *job, const mr_error *error) {
+    struct lookup *l = job;
+    if (error->code || is_answered(l->mailbox)) {
+        mr_info_free(l->info);
+        return;
+    }
+    l->mailbox->info = l->info;
+    l->mailbox->absence = l->outcome;
+}
+
+bool view_prefetch(struct cluster_view *v, const char *const *names, size_t count) {
+    struct flight flight = {v->client};
+    for (size_t i = 0; i < count; i++) {
+        const struct lookup l = {v, &entry_for(v, names[i])->mailbox,
+                                 .quick_until = clock_now() + QUICK_LOOKUP_MS * USEC_MS};
+        if (!is_answered(l.mailbox) && !flight_add(&flight, lookup_run, lookup_done, &l, sizeof l))
+            break;
+    }
+    if (flight_finish(&flight) != MR_OK && v->lists_when_slow)
+        view_list(v, NULL, NULL);
+    return !flight.error.code;
+}
+
 static int listed_compare(const void *name, const void *item) {
     return strcmp(name, (*(const mr_mailbox_info *const *)item)->name);
 }

@@ -36,6 +36,9 @@ struct view_mailbox {
 /* Looks up a mailbox by its name or by a queue's address, and waits for its leaders. All addresses of a
  * mailbox give the same struct. Returns NULL after an error. */
 struct view_mailbox *view_show(struct cluster_view *v, const char *address, mr_error *error);
+/* Looks up these mailboxes together, so that the calls here find them at once. Returns false if some are
+ * left to those calls, which also report errors. */
+bool view_prefetch(struct cluster_view *v, const char *const *names, size_t count);
 /* Asks for the mailbox again. Returns false after an error. */
 bool view_refresh(struct cluster_view *v, struct view_mailbox *m, mr_error *error);
 /* Returns the name of the mailbox that a name or an address stands for, or NULL after an error. */
