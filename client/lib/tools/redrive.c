@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * Moves dead letters back: fetch some, publish them, and ack each after its receipt. Messages to one target
- * are in flight together; a new target gets a single one first, so that few are sent in vain.
+ * Moves dead letters back: fetch some, publish them, and ack each after its receipt. The messages of a step
+ * are in flight together. A new target gets a single one first, so that few are sent in vain, and a target
+ * that is nearly full gets few. Their later messages wait for the next round, in their order.
  *
  * A message that cannot move stays: it is held until the end, so that those behind it can pass. After a
  * target has refused one, its later messages stay too, and so keep their order.
@@ -14,6 +15,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/hash.h"
 #include "base/level.h"
 #include "base/minmax.h"
 #include "base/xalloc.h"
@@ -22,7 +24,7 @@
 #include "client/lib/tools/origins.h"
 #include "client/lib/tools/redrive_guard.h"
 
-enum { REDRIVE_STEP = 256, REDRIVE_STEP_BYTES = 8 << 20, HELD_MAX = 100000, CAUSES_MAX = 1000 };
+enum { REDRIVE_STEP = 4096, REDRIVE_STEP_BYTES = 8 << 20, HELD_MAX = 100000, CAUSES_MAX = 1000 };
 
 enum cause_kind {
     CAUSE_NO_ORIGIN,
@@ -37,7 +39,24 @@ struct cause { /* why messages stay */
     enum cause_kind kind;
     struct origin target; /* of CAUSE_REFUSED */
     uint64_t messages;
-    mr_error error; /* of the first message */
+    uint64_t first; /* the number of the first message */
+    mr_error error; /* of that message */
+};
+
+struct lane { /* a target mailbox */
+    char name[NAME_BYTES_MAX + 1];
+    bool has_accepted;
+    uint64_t listed_in, sent_in, closed_in; /* the last round with such an event */
+    UT_hash_handle hh;
+};
+
+struct letter {
+    mr_message *message;
+    uint64_t number; /* in the order of delivery */
+    struct origin target;
+    struct lane *lane;
+    struct waiter *waiter; /* not NULL: it is in flight */
+    usec_t deadline;
 };
 
 struct redrive {
@@ -46,14 +65,14 @@ struct redrive {
     mr_redrive_options options;
     int64_t timeout_ms;
     struct origin_finder finder;
-    struct origin target; /* of the messages in flight */
+    struct origin to; /* of the options */
     struct redrive_guard guard;
-    struct {
-        mr_message *message;
-        struct waiter *waiter;
-        usec_t deadline;
-    } flying[REDRIVE_STEP];
-    size_t count;
+    struct lane *lanes;
+    struct letter *letters; /* of this step. `message` is NULL once a letter has moved or stays */
+    size_t count, capacity;
+    size_t sent, awaited; /* this round has sent the letters before these, and has their receipts */
+    uint64_t round, delivered;
+    bool needs_look;   /* before the next round */
     mr_message **held; /* the messages that stay, without their bytes */
     size_t held_count, held_capacity;
     struct cause *causes;
@@ -84,11 +103,11 @@ static bool is_same_target(const struct origin *a, const struct origin *b) {
     return strcmp(a->mailbox, b->mailbox) == 0 && strcmp(a->subscription, b->subscription) == 0;
 }
 
-/* CAUSE_REFUSED is looked up for the present target. */
-static struct cause *cause_find(struct redrive *r, enum cause_kind kind) {
+/* Only CAUSE_REFUSED depends on the target. */
+static struct cause *cause_find(struct redrive *r, enum cause_kind kind, const struct origin *target) {
     for (size_t i = 0; i < r->causes_count; i++) {
         struct cause *c = &r->causes[i];
-        if (c->kind == kind && (kind != CAUSE_REFUSED || is_same_target(&c->target, &r->target)))
+        if (c->kind == kind && (kind != CAUSE_REFUSED || is_same_target(&c->target, target)))
             return c;
     }
     return NULL;
@@ -96,43 +115,53 @@ static struct cause *cause_find(struct redrive *r, enum cause_kind kind) {
 
 static struct cause *cause_add(struct redrive *r, enum cause_kind kind) {
     xgrow(&r->causes, &r->causes_capacity, r->causes_count + 1, sizeof *r->causes);
-    r->causes[r->causes_count] = (struct cause){.kind = kind, .target = r->target};
+    r->causes[r->causes_count] = (struct cause){.kind = kind, .first = UINT64_MAX};
     return &r->causes[r->causes_count++];
 }
 
-static void hold(struct redrive *r, mr_message *m, struct cause *c) {
+static void hold(struct redrive *r, struct letter *l, struct cause *c) {
     c->messages++;
-    mr_message_trim(m);
+    mr_message_trim(l->message);
     xgrow(&r->held, &r->held_capacity, r->held_count + 1, sizeof(mr_message *));
-    r->held[r->held_count++] = m;
+    r->held[r->held_count++] = l->message;
+    l->message = NULL;
 }
 
 /* An error like "the mailbox is full" does not tell which one, so the text names the target. */
-static void stay(struct redrive *r, mr_message *m, enum cause_kind kind, const struct origin *target,
-                 int code, const char *why) {
-    struct cause *c = cause_find(r, kind);
-    if (!c) {
+static void stay(struct redrive *r, struct letter *l, enum cause_kind kind, int code, const char *why) {
+    const struct origin *target = &l->target;
+    struct cause *c = cause_find(r, kind, target);
+    if (!c)
+        c = cause_add(r, kind);
+    if (l->number < c->first) {
         const char *name = target->queue[0] ? target->queue : target->mailbox;
         bool is_named = target->subscription[0] && strcmp(target->subscription, "default") != 0;
         char to[128] = "";
         if (name[0])
             snprintf(to, sizeof to, " to '%.60s%s%.40s'", name, is_named ? "/" : "",
                      is_named ? target->subscription : "");
-        c = cause_add(r, kind);
-        error_set(&c->error, code, "cannot move message %u/%llu%s: %s", mr_message_partition(m),
-                  (unsigned long long)mr_message_offset(m), to, why);
+        c->first = l->number;
+        c->target = *target;
+        error_set(&c->error, code, "cannot move message %u/%llu%s: %s", mr_message_partition(l->message),
+                  (unsigned long long)mr_message_offset(l->message), to, why);
     }
-    hold(r, m, c);
+    hold(r, l, c);
 }
 
-static void stay_refused(struct redrive *r, mr_message *m, const mr_error *why) {
-    enum cause_kind kind = why->code == MR_ETOOLARGE ? CAUSE_TOO_LARGE : CAUSE_REFUSED;
-    stay(r, m, kind, &r->target, why->code, why->text);
+static void stay_refused(struct redrive *r, struct letter *l, const mr_error *why) {
+    stay(r, l, why->code == MR_ETOOLARGE ? CAUSE_TOO_LARGE : CAUSE_REFUSED, why->code, why->text);
+}
+
+static int by_first_message(const void *a, const void *b) {
+    const struct cause *x = a, *y = b;
+    return (x->first > y->first) - (x->first < y->first);
 }
 
 /* Releases the messages, and tells the caller. */
 static void report_causes(struct redrive *r) {
     uint64_t sum = 0;
+    if (r->causes_count)
+        qsort(r->causes, r->causes_count, sizeof *r->causes, by_first_message);
     for (size_t i = 0; i < r->held_count; i++) {
         mr_release(r->held[i]);
         mr_message_free(r->held[i]);
@@ -150,29 +179,39 @@ static void report_causes(struct redrive *r) {
 /* ---- publishing ---- */
 
 static void await_receipts(struct redrive *r) {
-    for (size_t i = 0; i < r->count; i++) {
-        mr_message *m = r->flying[i].message;
-        mr_error why = {0};
-        if (publish_wait(r->flying[i].waiter, MR_OK, r->flying[i].deadline, NULL, &why) != MR_OK) {
-            stay_refused(r, m, &why);
+    for (; r->awaited < r->sent; r->awaited++) {
+        struct letter *l = &r->letters[r->awaited];
+        mr_error why;
+        if (!l->waiter)
+            continue;
+        int code = publish_wait(l->waiter, MR_OK, l->deadline, NULL, &why);
+        l->waiter = NULL;
+        if (code != MR_OK) {
+            stay_refused(r, l, &why);
             continue;
         }
-        mr_ack(m);
-        mr_message_free(m);
+        mr_ack(l->message);
+        mr_message_free(l->message);
+        l->message = NULL;
+        l->lane->has_accepted = true;
         r->moved++;
     }
-    r->count = 0;
 }
 
-/* Before it asks the target again, the messages in flight must have arrived there. */
-static int reserve_capacity(struct redrive *r, const struct outgoing *o, mr_error *why) {
-    int code = redrive_guard_reserve(&r->guard, r->target.mailbox, o, why);
+/* Before it asks the target again, the messages in flight must have arrived. A target that has got some in
+ * this round is closed instead, so that the next round needs only one look for all. */
+static int reserve_capacity(struct redrive *r, const struct letter *l, const struct outgoing *o,
+                            mr_error *why) {
+    int code = redrive_guard_reserve(&r->guard, l->target.mailbox, o, why);
     if (code != MR_EFULL && code != MR_EUNSAFE)
         return code;
+    if (l->lane->sent_in == r->round) {
+        l->lane->closed_in = r->round;
+        r->needs_look = true;
+        return code;
+    }
     await_receipts(r);
-    if (cause_find(r, CAUSE_REFUSED))
-        return error_set(why, MR_ECANCELLED, "an earlier message was refused");
-    return redrive_guard_look_and_reserve(&r->guard, r->target.mailbox, o, why);
+    return redrive_guard_look_and_reserve(&r->guard, l->target.mailbox, o, why);
 }
 
 /* A plain publish reaches the only subscription of a mailbox, and needs no right to consume. */
@@ -189,9 +228,10 @@ static bool is_only_subscription(const mr_mailbox_info *m, const char *name) {
     return found;
 }
 
-static int choose_subscription(struct redrive *r, struct entry *e, mr_error *why) {
-    const char *name = r->target.subscription;
-    const struct view_mailbox *shown = view_show(&r->guard.view, r->target.mailbox, why);
+static int choose_subscription(struct redrive *r, const struct origin *target, struct entry *e,
+                               mr_error *why) {
+    const char *name = target->subscription;
+    const struct view_mailbox *shown = view_show(&r->guard.view, target->mailbox, why);
     if (!shown)
         return why->code;
     if (!shown->info) {
@@ -212,11 +252,12 @@ static bool describes_death(const struct batch_field *h) {
 }
 
 /* The copy has no id, so no target takes it for a repeat. */
-static int publish(struct redrive *r, mr_message *m, mr_error *why) {
+static int publish(struct redrive *r, struct letter *l, mr_error *why) {
+    mr_message *m = l->message;
     struct batch_field fields[BATCH_HEADERS_MAX];
     struct outgoing o;
     mr_publication p = {.struct_size = sizeof p, .priority = mr_message_priority(m)};
-    if (strcmp(r->target.mailbox, mr_message_mailbox(m)) == 0)
+    if (strcmp(l->target.mailbox, mr_message_mailbox(m)) == 0)
         return error_set(why, MR_EINVALID, "it is there already, and would only lose its origin");
     p.payload = mr_message_payload(m, &p.payload_size);
     p.key = mr_message_key(m, &p.key_size);
@@ -225,9 +266,9 @@ static int publish(struct redrive *r, mr_message *m, mr_error *why) {
     for (size_t i = 0, count = batch_fields(delivered_view(m), fields); i < count; i++)
         if (!describes_death(&fields[i]))
             o.headers[o.headers_count++] = fields[i];
-    if (reserve_capacity(r, &o, why) != MR_OK)
+    if (reserve_capacity(r, l, &o, why) != MR_OK)
         return why->code;
-    if (r->target.subscription[0] && choose_subscription(r, &o.entry, why) != MR_OK)
+    if (l->target.subscription[0] && choose_subscription(r, &l->target, &o.entry, why) != MR_OK)
         return why->code;
     struct waiter *w = waiter_new();
     o.entry.published = publish_waited;
@@ -235,29 +276,56 @@ static int publish(struct redrive *r, mr_message *m, mr_error *why) {
     o.entry.never_drops = !r->guard.may_drop;
     o.entry.is_moved = true;
     client_lock(r->client);
-    int code = router_publish(r->client, NULL, r->target.mailbox, &o, why);
+    int code = router_publish(r->client, NULL, l->target.mailbox, &o, why);
     client_unlock(r->client);
     if (code != MR_OK)
         return publish_wait(w, code, 0, NULL, NULL);
-    r->flying[r->count].message = m;
-    r->flying[r->count].waiter = w;
-    r->flying[r->count++].deadline = o.entry.deadline;
+    l->waiter = w;
+    l->deadline = o.entry.deadline;
+    l->lane->sent_in = r->round;
+    if (!l->lane->has_accepted)
+        l->lane->closed_in = r->round;
     return MR_OK;
 }
 
-static void move_to(struct redrive *r, mr_message *m, const struct origin *target) {
-    mr_error why = {0};
-    bool other = strcmp(target->mailbox, r->target.mailbox) != 0 || !r->moved;
-    if (!is_same_target(target, &r->target))
-        await_receipts(r);
-    r->target = *target;
-    struct cause *refusal = cause_find(r, CAUSE_REFUSED);
-    if (refusal)
-        hold(r, m, refusal);
-    else if (publish(r, m, &why) != MR_OK)
-        stay_refused(r, m, &why);
-    if (other)
-        await_receipts(r);
+static void look_at_targets(struct redrive *r) {
+    const char **names = xcalloc(r->count, sizeof *names);
+    size_t count = 0;
+    if (r->needs_look)
+        redrive_guard_outdate(&r->guard);
+    r->needs_look = false;
+    for (const struct letter *l = r->letters; l < r->letters + r->count; l++) {
+        if (l->lane->listed_in == r->round || cause_find(r, CAUSE_REFUSED, &l->target))
+            continue;
+        l->lane->listed_in = r->round;
+        names[count++] = l->lane->name;
+    }
+    if (count > 1)
+        redrive_guard_look(&r->guard, names, count);
+    free(names);
+}
+
+/* Afterwards, only the letters of closed lanes are left. */
+static void run_round(struct redrive *r) {
+    size_t left = 0;
+    r->round++;
+    look_at_targets(r);
+    for (r->sent = r->awaited = 0; r->sent < r->count; r->sent++) {
+        struct letter *l = &r->letters[r->sent];
+        mr_error why;
+        if (l->lane->closed_in == r->round)
+            continue;
+        struct cause *refusal = cause_find(r, CAUSE_REFUSED, &l->target);
+        if (refusal)
+            hold(r, l, refusal);
+        else if (publish(r, l, &why) != MR_OK && l->lane->closed_in != r->round)
+            stay_refused(r, l, &why);
+    }
+    await_receipts(r);
+    for (size_t i = 0; i < r->count; i++)
+        if (r->letters[i].message)
+            r->letters[left++] = r->letters[i];
+    r->count = left;
 }
 
 /* ---- choosing the target ---- */
@@ -271,31 +339,39 @@ static bool is_trusted(const struct redrive *r, const mr_message *m, const struc
     return false;
 }
 
-static void move_back(struct redrive *r, mr_message *m) {
+static void find_origin(struct redrive *r, struct letter *l) {
     struct batch_field fields[BATCH_HEADERS_MAX];
-    struct origin o;
+    struct origin *o = &l->target;
     mr_error why;
-    if (!origin_read(fields, batch_fields(delivered_view(m), fields), &o))
-        stay(r, m, CAUSE_NO_ORIGIN, &o, MR_EINVALID,
+    if (!origin_read(fields, batch_fields(delivered_view(l->message), fields), o))
+        stay(r, l, CAUSE_NO_ORIGIN, MR_EINVALID,
              "it has no valid header " ORIGIN_HEADER " or x-death; name the target mailbox");
-    else if (o.queue[0] && origin_resolve(&r->finder, &o, &why) != MR_OK)
-        stay(r, m, CAUSE_NO_QUEUE, &o, why.code, why.text);
-    else if (!o.mailbox[0])
-        stay(r, m, CAUSE_NO_QUEUE, &o, MR_EINVALID,
+    else if (o->queue[0] && origin_resolve(&r->finder, o, &why) != MR_OK)
+        stay(r, l, CAUSE_NO_QUEUE, why.code, why.text);
+    else if (!o->mailbox[0])
+        stay(r, l, CAUSE_NO_QUEUE, MR_EINVALID,
              "found no such queue in this virtual host; create it, or name the target mailbox");
-    else if (!is_trusted(r, m, &o))
-        stay(r, m, CAUSE_UNVERIFIED, &o, MR_EINVALID,
+    else if (!is_trusted(r, l->message, o))
+        stay(r, l, CAUSE_UNVERIFIED, MR_EINVALID,
              "its origin is unverified; name the target mailbox, or allow unverified origins");
-    else
-        move_to(r, m, &o);
 }
 
-static void move(struct redrive *r, mr_message *m) {
+static void add_letter(struct redrive *r, mr_message *m) {
     r->largest = MAX(r->largest, delivered_view(m)->bytes);
-    if (r->options.to)
-        move_to(r, m, &r->target);
-    else
-        move_back(r, m);
+    xgrow(&r->letters, &r->capacity, r->count + 1, sizeof *r->letters);
+    struct letter *l = &r->letters[r->count];
+    *l = (struct letter){m, r->delivered++, r->to};
+    if (!r->options.to)
+        find_origin(r, l);
+    if (!l->message)
+        return;
+    HASH_FIND_STR(r->lanes, l->target.mailbox, l->lane);
+    if (!l->lane) {
+        l->lane = xcalloc(1, sizeof *l->lane);
+        name_copy(l->lane->name, l->target.mailbox);
+        HASH_ADD_STR(r->lanes, name, l->lane);
+    }
+    r->count++;
 }
 
 /* ---- all messages ---- */
@@ -313,8 +389,9 @@ static uint64_t move_some(struct redrive *r, uint64_t most) {
     uint64_t ready = fetch(r, (uint32_t)step);
     redrive_guard_outdate(&r->guard);
     while (step-- && !r->error.code && mr_consumer_next(r->consumer, 0, &m, NULL) == MR_OK)
-        move(r, m);
-    await_receipts(r);
+        add_letter(r, m);
+    while (r->count)
+        run_round(r);
     if (!r->error.code) /* with dispatch by key, the next messages wait for these acks */
         mr_consumer_flush(r->consumer, r->timeout_ms, &r->error);
     if (!r->error.code && handled(r) > before &&
@@ -339,7 +416,7 @@ static void move_all(struct redrive *r, uint64_t most) {
     bool advances = true;
     while (!r->error.code && r->moved < most && handled(r) < total && ready) {
         uint64_t before = handled(r);
-        struct cause *of_all = r->options.to ? cause_find(r, CAUSE_REFUSED) : NULL;
+        struct cause *of_all = r->options.to ? cause_find(r, CAUSE_REFUSED, &r->to) : NULL;
         if (of_all) {
             of_all->messages += total - before;
             return;
@@ -369,7 +446,7 @@ static bool options_read(struct redrive *r, const mr_redrive_options *given) {
 static void run(struct redrive *r) {
     r->guard.view = (struct cluster_view){.client = r->client, .timeout_ms = r->timeout_ms};
     r->guard.may_drop = r->options.flags & MR_REDRIVE_ALLOW_DROPS;
-    name_copy(r->target.mailbox, r->options.to ? r->options.to : "");
+    name_copy(r->to.mailbox, r->options.to ? r->options.to : "");
     move_all(r, r->options.most ? r->options.most : UINT64_MAX);
     report_causes(r);
 }
@@ -389,6 +466,8 @@ int mr_mailbox_redrive_with(mr_client *client, const char *from, const mr_redriv
     }
     redrive_guard_free(&r.guard);
     free(r.finder.known);
+    HASH_FREE_ALL(r.lanes, free);
+    free(r.letters);
     free(r.held);
     free(r.causes);
     if (moved)

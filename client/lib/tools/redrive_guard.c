@@ -329,6 +329,29 @@ static bool is_worth_waiting(const struct way *w) {
     return w->has_consumer && clock_now() < w->guard->consumers_until;
 }
 
+static void keep_if_slow(struct redrive_guard *g, usec_t began) {
+    usec_t took = clock_now() - began;
+    g->kept_until = took > SLOW_LOOK_MS * USEC_MS ? began + took * TIME_PARTS : 0;
+}
+
+/* The mailboxes on the way of dead letters must be measured in their order, so such targets get no common
+ * look.
+ */
+void redrive_guard_look(struct redrive_guard *g, const char *const *mailboxes, size_t count) {
+    NO_CANCEL;
+    usec_t began = clock_now();
+    mr_error error;
+    struct capacity capacity;
+    if (g->is_current)
+        return;
+    g->is_current = look_again(g, &error) == MR_OK && view_prefetch(&g->view, mailboxes, count);
+    for (size_t i = 0; i < count && g->is_current && !g->may_drop; i++) {
+        const struct view_mailbox *shown = view_show(&g->view, mailboxes[i], &error);
+        g->is_current = shown && capacity_measure(shown, &capacity) && !capacity_deaths(&capacity);
+    }
+    keep_if_slow(g, began);
+}
+
 int redrive_guard_look_and_reserve(struct redrive_guard *g, const char *mailbox, const struct outgoing *o,
                                    mr_error *error) {
     NO_CANCEL;
@@ -339,8 +362,7 @@ int redrive_guard_look_and_reserve(struct redrive_guard *g, const char *mailbox,
         int code = look_again(g, error);
         if (code == MR_OK)
             code = reserve(&w, mailbox, true);
-        usec_t took = clock_now() - began;
-        g->kept_until = took > SLOW_LOOK_MS * USEC_MS ? began + took * TIME_PARTS : 0;
+        keep_if_slow(g, began);
         if (!is_worth_waiting(&w) || clock_now() >= deadline)
             return code;
     }

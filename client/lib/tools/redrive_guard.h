@@ -31,6 +31,8 @@ int redrive_guard_reserve(struct redrive_guard *g, const char *mailbox, const st
 /* Reserves by a new look. Also returns MR_OK if the publish will be refused, because that names the cause. */
 int redrive_guard_look_and_reserve(struct redrive_guard *g, const char *mailbox, const struct outgoing *o,
                                    mr_error *error);
+/* With no message in flight: takes a new look at all these targets at once, if one is due. */
+void redrive_guard_look(struct redrive_guard *g, const char *const *mailboxes, size_t count);
 /* Asks for a new look, because others may have used up the capacity, or changed the mailboxes. */
 void redrive_guard_outdate(struct redrive_guard *g);
 /* Waits until dead letters have arrived where they take capacity, so that the next redrive sees them. */
