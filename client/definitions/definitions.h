@@ -45,7 +45,7 @@ struct definitions_options {
     bool keeps_declared;        /* a RabbitMQ file leaves existing queues and exchanges alone */
     const char *keeps_password; /* of the user with this name, if that user exists; may be NULL */
     bool (*agrees)(void *arg, struct price *price); /* before the first change; NULL: always */
-    void (*on_change)(void *arg, const char *text); /* after each change of the cluster; may be NULL */
+    void (*on_change)(void *arg, const char *text); /* after each change, in the file's order; may be NULL */
     void *arg;
 };
 

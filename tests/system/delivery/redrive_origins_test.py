@@ -57,6 +57,30 @@ class Origins(Letters):
         self.assertEqual(bodies(self.cluster.consume(self.name, 2)), ['1', '2'])
         self.assertEqual(bodies(self.cluster.consume(self.name, 3, '--subscription', 'shipping')), ['1', '2', '3'])
 
+    def test_mixed_origins_keep_their_order_beside_targets_that_fail(self):
+        names, each = [f'{self.name}.{word}' for word in ('a', 'full', 'b', 'gone', 'tight')], 1000
+        self.do('mailbox create @.dead', *(f'mailbox create {name} --dead-letter @.dead' for name in names))
+        with self.cluster['n1'].pika() as connection:
+            channel = connection.channel()
+            for name in names:
+                self.cluster.cli('publish --lines', name, input=''.join(f'{i}\n' for i in range(each)))
+            for _ in range(each // 20):
+                for name in names:
+                    tags = [channel.basic_get(name)[0].delivery_tag for _ in range(20)]
+                    channel.basic_nack(tags[-1], multiple=True, requeue=False)
+        until(lambda: self.count('@.dead') == len(names) * each, 'the dead letters')
+        self.do('mailbox update @.full --max-messages 333', f'mailbox update @.tight --max-messages {each}',
+                'mailbox delete @.gone')
+        result = self.redrive()
+        self.assertEqual((result['moved'], self.count('@.dead')), (3 * each + 333, 2 * each - 333))
+        self.assertEqual([cause['messages'] for cause in result['stayed']], [each, each - 333])
+        self.assertIn(f"to '{self.name}.gone'", result['error']['text'])
+        self.do('mailbox update @.full --max-messages 0', 'mailbox create @.gone')
+        self.assertEqual(self.redrive(), {'moved': 2 * each - 333})
+        for name in names:
+            self.assertEqual(self.count(name), each)
+            self.assertEqual(bodies(self.cluster.consume(name, each)), [str(i) for i in range(each)], name)
+
     def test_a_repeat_of_an_id_returns_too(self):
         self.do('mailbox create @.dead', 'mailbox create @ --dead-letter @.dead', 'publish @ order --id 17')
         for _ in range(2):

@@ -78,6 +78,18 @@ STORY(flight, the_first_failure_is_named_and_started_jobs_finish, f->on_request 
     }
 }
 
+/* The jobs FIRST_BAD and SECOND_BAD are roots, and the two after them are below the second. */
+STORY(flight, jobs_below_a_failed_one_send_nothing, f->on_request = serve, has_bad_jobs = true) {
+    struct flight flight = {client};
+    for (int i = 0; i <= SECOND_BAD; i++)
+        cr_assert(flight_add(&flight, run, done, &i, sizeof i));
+    bool added = flight_add_below(&flight, 1, run, done, &(int){SECOND_BAD + 1}, sizeof(int));
+    flight_add_below(&flight, 2, run, done, &(int){SECOND_BAD + 2}, sizeof(int));
+    cr_assert_eq(flight_finish(&flight), MR_ENOTFOUND);
+    cr_assert_eq(codes[SECOND_BAD + 1], added ? MR_ECANCELLED : MR_OK);
+    cr_assert_eq(purges[SECOND_BAD + 1] + purges[SECOND_BAD + 2], 0);
+}
+
 Test(flight, a_silent_gateway_gets_one_job_until_its_deadline) {
     struct fake *f = fake_new();
     f->ignore_requests = true;
