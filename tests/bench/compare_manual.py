@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """For `write_figures`: the tables of docs/performance.md. A peer has one row, with its plain and its best form."""
 
+import re
 from collections.abc import Callable, Iterable, Mapping
 
 import compare_loads as loads
@@ -47,6 +48,12 @@ def by_window(runs: report.Runs, terms: report.Terms) -> str:
     return peer_table(['', *row[1:]] for row in rows)
 
 
+def library(runs: report.Runs, terms: report.Terms) -> str:
+    """The only peer is NATS. Bulk publishing is in the table of loads."""
+    rows = peer_rows(runs, terms, report.LIBRARY, lambda title: not title.startswith('publish, '))
+    return peer_table([title, '', *cells] for title, _, *cells in rows)
+
+
 def everyday(runs: report.Runs) -> str:
     """The rows with TLS or distance follow the plain ones, with that remark in their titles."""
     cells: dict[str, dict[str, list[str]]] = {}
@@ -71,6 +78,13 @@ def own_figures(runs: report.Runs, part: str, heads: Mapping[str, str], select: 
                          for title, row in runs[part].items() if select(title)))
 
 
+def amqp10(runs: report.Runs) -> str:
+    sizes = re.findall(r'published, (\S+) B, cluster of 3', ' '.join(runs['AMQP 1.0']))
+    return report.table(['bytes', 'published, per second', 'consumed'], (
+        [size, *(report.cell_with_spread(runs['AMQP 1.0'][f'{phase}, {size} B, cluster of 3']['mailroom'], 'rate')
+                 for phase in ('published', 'consumed'))] for size in sizes))
+
+
 def ordered_keys(runs: report.Runs) -> str:
     others = [name for name in next(iter(runs[report.KEYS].values())) if name != 'mailroom']
     return report.table(['workload', 'per second', *(f'ratio to {name}' for name in others)],
@@ -89,9 +103,9 @@ def tables(runs: report.Runs, terms: report.Terms) -> dict[str, str]:
     return {
         'windows': by_window(runs, terms),
         'loads': peer_table(peer_rows(runs, terms, report.LOAD, lambda title: title not in BY_WINDOW)),
-        'library': peer_table(peer_rows(runs, terms, report.LIBRARY, everything)),
+        'library': library(runs, terms),
         'everyday': everyday(runs),
-        'amqp-1.0': own_figures(runs, 'AMQP 1.0', {'rate': 'per second'}, lambda title: title.endswith('of 3')),
+        'amqp-1.0': amqp10(runs),
         'fan-out': own_figures(runs, 'Wide fan-out', {'ms': 'until the confirm, ms'}),
         'keys': ordered_keys(runs),
         'stalls': own_figures(runs, 'Stalls', {'ms': 'wait for a confirm, ms'}, is_fault),

@@ -6,7 +6,6 @@ import compare_report as report
 from features.rows import RATIO_MAX, Row
 from features.runner import ROWS
 
-OTHERS = 2  # rows of the manual without a goal of their own
 Rounds = list[dict[str, float]]
 
 
@@ -41,7 +40,7 @@ def manual_table(workloads: dict[str, report.Contenders]) -> str:
     rounds = {row: workloads[row.title]['mailroom'] for row in ROWS}
     ranked = sorted(ROWS, key=lambda row: worst_share(rounds[row]))
     named = {row.name.partition(':')[0]: row for row in ranked if row.ratio_max or row.growth_max}
-    others = [row for row in reversed(ranked) if not row.ratio_max and not row.growth_max]
+    others = [row for row in ranked if not row.ratio_max and not row.growth_max]
     return report.table(['feature', 'ratio', 'growth', 'goal'],
                         ([row.title, cell(rounds[row], 'ratio'), cell(rounds[row], 'growth'), goal_cell(row)]
-                         for row in [*sorted(named.values(), key=ROWS.index), *others[:OTHERS]]))
+                         for row in [*sorted(named.values(), key=ROWS.index), others[-1]]))
