@@ -14,6 +14,7 @@
 #include "base/hash.h"
 #include "base/xalloc.h"
 #include "model/exchange_news.h"
+#include "model/header_index.h"
 #include "model/queue_names.h"
 
 enum { FEW_BINDINGS = 64 };
@@ -65,18 +66,13 @@ static size_t declared_bytes(const struct as_declared *d) {
     return d->arguments.size + (d->name ? strlen(d->name) + 1 : 0);
 }
 
-/* With the allocator's header and alignment. */
-static size_t allocated(size_t size) {
-    return (size + sizeof(size_t) + 15) / 16 * 16;
-}
-
 static size_t binding_memory(const struct binding *b) {
-    return allocated(sizeof(struct stored_binding) + strlen(b->key) + 1 + b->headers_size +
-                     b->arguments_size);
+    return exchanges_allocated(sizeof(struct stored_binding) + strlen(b->key) + 1 + b->headers_size +
+                               b->arguments_size);
 }
 
 static size_t target_memory(const struct target *t) {
-    return allocated(sizeof *t + strlen(t->name) + 1);
+    return exchanges_allocated(sizeof *t + strlen(t->name) + 1);
 }
 
 /* ---- usage ---- */
@@ -130,7 +126,7 @@ static void release(struct exchanges *x, const struct exchange *e, struct exchan
 static struct exchanges_usage exchange_usage(const struct exchange *e) {
     return (struct exchanges_usage){.exchanges = 1,
                                     .bytes = exchange_bytes(e),
-                                    .memory = allocated(sizeof(struct stored_exchange)) +
+                                    .memory = exchanges_allocated(sizeof(struct stored_exchange)) +
                                               declared_bytes(&e->declared)};
 }
 
@@ -330,6 +326,7 @@ struct exchange *exchanges_put(struct exchanges *x, const struct exchange *e) {
     set_declared(x, added, e->declared);
     added->exchange.count = 0;
     added->exchange.bindings.root = NULL;
+    added->exchange.by_headers = (struct header_index){0};
     avl_insert(&x->by_name, &added->by_name, next);
     index_alternate(x, added);
     charge(x, e, exchange_usage(e));
@@ -371,7 +368,10 @@ static const struct binding *binding_insert(struct exchanges *x, struct exchange
     t->count++;
     avl_insert(&e->bindings, &added->node, next);
     e->count++;
-    charge(x, e, binding_usage(b));
+    struct exchanges_usage usage = binding_usage(b);
+    if (e->type == EXCHANGE_HEADERS)
+        usage.memory += header_index_add(&e->by_headers, &added->binding);
+    charge(x, e, usage);
     note_edit(x, e, b, true);
     return &added->binding;
 }
@@ -392,7 +392,10 @@ const struct binding *exchanges_append_binding(struct exchanges *x, struct excha
 /* The binding has left the tree of its exchange. */
 static void binding_release(struct exchanges *x, struct stored_binding *b) {
     struct target *t = target_of(&b->binding);
-    release(x, &t->source->exchange, binding_usage(&b->binding));
+    struct exchanges_usage usage = binding_usage(&b->binding);
+    if (t->source->exchange.type == EXCHANGE_HEADERS)
+        usage.memory += header_index_remove(&t->source->exchange.by_headers, &b->binding);
+    release(x, &t->source->exchange, usage);
     x->declared_bytes -= b->binding.arguments_size;
     t->source->exchange.count--;
     DL_DELETE(t->bindings, b);
@@ -552,6 +555,7 @@ static void target_free(struct avl_node *node) {
 static void exchange_free(struct avl_node *node) {
     struct stored_exchange *e = AVL_ITEM(node, struct stored_exchange, by_name);
     avl_clear(&e->exchange.bindings, binding_free);
+    header_index_free(&e->exchange.by_headers);
     free(e->declared);
     free(e);
 }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* How the table of exchanges is stored. Only for exchanges.c, topics.c and their tests. */
+/* How the table of exchanges is stored. Only for exchanges.c, topics.c, header_index.c and their tests. */
 #ifndef MAILROOM_MODEL_EXCHANGE_TABLE_H
 #define MAILROOM_MODEL_EXCHANGE_TABLE_H
 
@@ -20,6 +20,11 @@ extern _Thread_local uint64_t exchanges_visits;
 static inline struct stored_binding *stored_binding_of(const struct avl_node *node) {
     exchanges_visits++;
     return AVL_ITEM(node, struct stored_binding, node);
+}
+
+/* With the allocator's header and alignment. */
+static inline size_t exchanges_allocated(size_t size) {
+    return (size + sizeof(size_t) + 15) / 16 * 16;
 }
 
 int binding_compare(const struct binding *a, const struct binding *b);

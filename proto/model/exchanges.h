@@ -66,6 +66,11 @@ struct binding {
     const uint8_t *headers; /* read them with binding_header_next */
 };
 
+struct header_index {
+    struct avl entries;
+    size_t history_headers; /* in all bindings: see death_header_is_history */
+};
+
 /* It too stays at its address until it is removed. */
 struct exchange {
     char name[NAME_BYTES_MAX + 1];
@@ -79,6 +84,8 @@ struct exchange {
     struct as_declared declared;
     size_t count;        /* of bindings */
     struct avl bindings; /* by key and mailbox */
+    /* Empty unless it is a headers exchange (model/header_index.h). */
+    struct header_index by_headers;
 };
 
 /* Initially zeroed. It may be moved by assignment. */

@@ -57,6 +57,7 @@ static bool route_letter(const struct exchanges *x, const char *exchange, const 
                          struct routes *out) {
     struct route_header *headers = xmalloc((m->headers_count + 2) * sizeof *headers);
     struct route_message letter = {key, copies ? copies->items : NULL, copies ? copies->count : 0, headers};
+    letter.exact_history = true;
     for (; letter.headers_count < m->headers_count; letter.headers_count++)
         headers[letter.headers_count] = m->headers[letter.headers_count];
     headers[letter.headers_count++] = header_of(ROUTE_KEY_HEADER, key);

@@ -10,6 +10,7 @@ model_sources = files(
   'exchange_table.c',
   'exchanges.c',
   'forecast.c',
+  'header_index.c',
   'settings/mismatch.c',
   'policies.c',
   'policy_table.c',

@@ -5,13 +5,12 @@
 #include <string.h>
 
 #include <uthash.h>
-#define XXH_INLINE_ALL /* so that base/ needs no further library */
-#include <xxhash.h>
 
 #include "base/check.h"
 #include "base/hash.h"
 #include "base/xalloc.h"
 #include "model/death_headers.h"
+#include "model/header_index.h"
 #include "model/topics.h"
 
 /* ---- one binding ---- */
@@ -23,17 +22,16 @@ static bool same_bytes(const char *a, size_t a_size, const char *b, size_t b_siz
 enum { HEADER_SLOTS = 512 }; /* many more than a message has headers */
 
 /* A hash table of a message's headers. Each has a slot for its name, and one for name and value. */
-struct header_index {
+struct header_table {
     const struct route_message *message;
     uint8_t slots[2][HEADER_SLOTS]; /* the header's number, from 1 */
+    uint64_t hashes[];              /* two for each header */
 };
 
 /* The slot of a header that matches, or the empty one where it would be. */
-static uint8_t *header_slot(struct header_index *index, const struct route_header *wanted, bool by_value) {
-    uint64_t at = XXH3_64bits(wanted->name, wanted->name_size);
-    if (by_value)
-        at = XXH3_64bits_withSeed(wanted->value, wanted->value_size, at);
-    for (;; at++) {
+static uint8_t *header_slot(struct header_table *index, const struct route_header *wanted, bool by_value,
+                            uint64_t hash) {
+    for (uint64_t at = hash ^ hash >> 32;; at++) {
         uint8_t *slot = &index->slots[by_value][at % HEADER_SLOTS];
         const struct route_header *h = *slot ? &index->message->headers[*slot - 1] : NULL;
         if (!h || (same_bytes(h->name, h->name_size, wanted->name, wanted->name_size) &&
@@ -42,22 +40,23 @@ static uint8_t *header_slot(struct header_index *index, const struct route_heade
     }
 }
 
-static struct header_index *header_index_new(const struct route_message *m) {
-    struct header_index *index = xcalloc(1, sizeof *index);
+static struct header_table *header_table_new(const struct route_message *m) {
+    struct header_table *index = xcalloc(1, sizeof *index + 2 * m->headers_count * sizeof *index->hashes);
     CHECK(m->headers_count <= UINT8_MAX);
     index->message = m;
-    for (size_t i = 0; i < m->headers_count; i++) {
-        *header_slot(index, &m->headers[i], false) = (uint8_t)(i + 1);
-        *header_slot(index, &m->headers[i], true) = (uint8_t)(i + 1);
+    for (size_t i = 0; i < 2 * m->headers_count; i++) {
+        index->hashes[i] = header_hash(&m->headers[i / 2], i % 2);
+        *header_slot(index, &m->headers[i / 2], i % 2, index->hashes[i]) = (uint8_t)(i / 2 + 1);
     }
     return index;
 }
 
-static bool headers_match(const struct binding *b, struct header_index *index, struct routes *out) {
+static bool headers_match(const struct binding *b, struct header_table *index, struct routes *out) {
     struct decoder d = decoder_of(b->headers, b->headers_size);
     struct route_header wanted;
     while (binding_header_next(&d, &wanted)) {
-        bool has = *header_slot(index, &wanted, wanted.value != NULL);
+        bool by_value = wanted.value != NULL;
+        bool has = *header_slot(index, &wanted, by_value, header_hash(&wanted, by_value));
         out->steps++;
         out->by_history |= death_header_is_history(wanted.name, wanted.name_size);
         if (has == b->match_any)
@@ -92,7 +91,7 @@ struct walk {
     bool delayed;                 /* one of them was visited */
     bool matched;                 /* a binding of the current exchange */
     struct followed *followed;    /* in the current exchange */
-    struct header_index *headers; /* NULL: not needed yet */
+    struct header_table *headers; /* NULL: not needed yet */
     size_t further_steps;
 };
 
@@ -187,20 +186,43 @@ static void follow_keys(struct walk *w, const struct exchange *e) {
     HASH_FREE_ALL(w->followed, free);
 }
 
+static bool follow_if_matching(void *walk, const struct binding *b) {
+    struct walk *w = walk;
+    bool matches = headers_match(b, w->headers, w->out);
+    if (matches)
+        follow(w, b);
+    return matches;
+}
+
+static void follow_headers(struct walk *w, const struct exchange *e) {
+    const struct route_message *m = w->message;
+    bool has_history = e->by_headers.history_headers > 0;
+    w->out->by_headers = true;
+    if (!w->headers)
+        w->headers = header_table_new(m);
+    if (!has_history || !m->exact_history) {
+        struct header_search search = {w->headers->hashes, 2 * m->headers_count, follow_if_matching, w,
+                                       &w->out->steps};
+        w->out->by_history |= has_history;
+        if (header_index_search(e, &search))
+            return;
+    }
+    BINDINGS_EACH(e, b) {
+        follow_if_matching(w, b);
+    }
+}
+
 static void visit(struct walk *w, const struct exchange *e) {
     const struct route_message *m = w->message;
-    bool by_headers = m && e->type == EXCHANGE_HEADERS;
     w->delayed |= e->delayed;
     w->matched = false;
-    w->out->by_headers |= by_headers;
-    if (by_headers && !w->headers)
-        w->headers = header_index_new(m);
     if (m && (e->type == EXCHANGE_DIRECT || e->type == EXCHANGE_TOPIC)) {
         follow_keys(w, e);
+    } else if (m && e->type == EXCHANGE_HEADERS) {
+        follow_headers(w, e);
     } else {
         BINDINGS_EACH(e, b) {
-            if (!by_headers || headers_match(b, w->headers, w->out))
-                follow(w, b);
+            follow(w, b);
         }
     }
     w->out->spares_alternate |= w->matched && e->alternate[0];

@@ -24,6 +24,8 @@ struct route_message {
     size_t headers_count;
     const struct encoder
         *unbound; /* NULL, or mailboxes whose bindings do not count: NUL, then each with a NUL */
+    /* Slower. Otherwise any binding that names a header of a death sets routes.by_history. */
+    bool exact_history;
 };
 
 struct route_target {

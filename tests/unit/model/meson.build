@@ -5,6 +5,7 @@ foreach name, uses : {
   'permissions': [expression, login],
   'exchanges': [base],
   'exchange_table': [base],
+  'header_index': [base],
   'route': [base],
   'login': [login],
   'password_turns': [login, dep_threads],
