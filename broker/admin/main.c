@@ -20,6 +20,7 @@
 #include "base/certificate.h"
 #include "base/counters.h"
 #include "base/log.h"
+#include "base/xalloc.h"
 #include "config/first_end.h"
 #include "config/memory.h"
 #include "model/users.h"
@@ -331,8 +332,9 @@ static bool open_services(struct admin *a, const char *server, struct err_detail
     struct services *s = &a->services;
     *s = (struct services){.config = child_config(a->child), .logins = a->logins};
     mr_error error;
-    mr_client_options options = {
-        .struct_size = sizeof options, .servers = server, .name = "dashboard", .credentials = a->credentials.path};
+    static mr_client_options options; /* the mirror keeps them */
+    options = (mr_client_options){
+        .struct_size = sizeof options, .servers = xstrdup(server), .name = "dashboard", .credentials = a->credentials.path};
     if (mr_client_open(&options, &s->client, &error) != MR_OK) {
         err_set(detail, ERR_IO, "%s", error.text);
         return false;
@@ -340,7 +342,7 @@ static bool open_services(struct admin *a, const char *server, struct err_detail
     if (s->logins) /* only this node knows its own key */
         proxy_stay_home(s->client);
     s->collector = collector_new(s->client);
-    s->management = management_new(s->config, s->client, s->logins, collector_rates(s->collector));
+    s->management = management_new(s->config, s->client, &options, s->logins, collector_rates(s->collector));
     s->api = api_new(s->client, s->logins, s->collector);
     router_start(&(struct router_options){&handlers, s->logins, s->client, s->config->open_start_page});
     return true;

@@ -20,7 +20,7 @@ admin_sources = files(
   'management/export.c', 'management/health.c', 'management/import.c', 'management/limits.c', 'management/listing.c',
   'management/management.c', 'management/messages.c', 'management/policies.c', 'management/properties.c',
   'management/queues.c', 'management/safeguards.c', 'management/setting_texts.c', 'management/settings.c',
-  'management/users.c', 'management/vhosts.c',
+  'management/mirror.c', 'management/users.c', 'management/vhosts.c',
   'collector/collector.c', 'collector/exchange_metrics.c', 'collector/history.c', 'collector/mailbox_history.c',
   'collector/mailbox_metrics.c', 'collector/rates.c', 'collector/vhost_metrics.c', 'collector/watched.c',
   'metrics/metrics.c', 'metrics/processes.c',

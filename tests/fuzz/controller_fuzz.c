@@ -47,7 +47,7 @@ static void seed_requests(void) {
             .subscription_create = NEW(subscription_create, .mailbox = "orders", .name = "audit"));
     REQUEST(&e, MR__REQUEST__WHAT_MAILBOX_SHOW, .mailbox_show = orders);
     REQUEST(&e, MR__REQUEST__WHAT_SUBSCRIPTION_LIST, .subscription_list = orders);
-    REQUEST(&e, MR__REQUEST__WHAT_CLUSTER_STATUS, .cluster_status = NEW(empty));
+    REQUEST(&e, MR__REQUEST__WHAT_CLUSTER_STATUS, .cluster_status = NEW(cluster_status_get));
     fuzz_finish(&e);
     REQUEST(&e, MR__REQUEST__WHAT_MAILBOX_RECOVER,
             .mailbox_recover = NEW(mailbox_recover, .name = "orders", .node = "n1"));

@@ -128,9 +128,9 @@ const Mr__Response *operator_call(struct sim *s, int site, Mr__Request__WhatCase
 
 const Mr__SiteStatus *operator_status(struct sim *s, int site) {
     static const Mr__SiteStatus unknown = MR__SITE_STATUS__INIT;
-    Mr__Empty empty = MR__EMPTY__INIT;
+    Mr__ClusterStatusGet what = MR__CLUSTER_STATUS_GET__INIT;
     const Mr__ClusterStatus *all =
-        operator_call(s, site, MR__REQUEST__WHAT_CLUSTER_STATUS, &empty)->cluster_status;
+        operator_call(s, site, MR__REQUEST__WHAT_CLUSTER_STATUS, &what)->cluster_status;
     const Mr__SiteStatus *status = all->sites ? all->sites : &unknown;
     sim_trace(s, "status at %s: %s is active, %s, safe point %lld ms, %llu incomplete", all->node,
               status->active, status->state, (long long)(sites_time(status->safe_point_us) / USEC_MS),

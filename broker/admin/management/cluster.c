@@ -68,7 +68,7 @@ bool overview_get(struct inquiry *q) {
         exchange_figures_set_unroutable(q, json_object_get(q->object, "message_stats"));
     }
     json_decref(vhosts);
-    mr_info_free(stats);
+    stats_free(q, stats);
     return q->object;
 }
 
@@ -157,7 +157,7 @@ static bool describe_nodes(struct inquiry *q, const char *name,
     const mr_cluster_info *cluster;
     if (name && bytes_start_with(bytes_text(name), NODE_PREFIX))
         name += strlen(NODE_PREFIX);
-    if (mr_cluster_status(q->by.client, MANAGEMENT_CALL_MS, &cluster, &q->by.error) != MR_OK)
+    if (internal_nodes(q->by.client, MANAGEMENT_CALL_MS, &cluster, &q->by.error) != MR_OK)
         return false;
     for (size_t i = 0; i < cluster->nodes_count; i++) {
         const mr_node_info *n = cluster->nodes[i];

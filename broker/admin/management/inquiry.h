@@ -21,6 +21,7 @@ struct management {
     mr_client *client;     /* the node's own, which may observe */
     struct logins *logins; /* NULL: nobody has to log in */
     struct rates *rates;
+    struct mirror *mirror;
 };
 
 /* A reply that is a list. Items are kept as text, because a json_t takes several times as much. */
@@ -29,6 +30,8 @@ struct listing {
     size_t count, capacity;
     size_t total;     /* with those that the filter has removed */
     size_t bytes;     /* of the items */
+    bool has_key;     /* a reserved item has the field that the list is sorted by */
+    bool knows_page;  /* the order of the reserved items is final */
     char *unmatched;  /* the wanted name, if its match is put off */
     usec_t looked_at; /* whether the client still waits */
     /* If set, it is shown each item, and the route writes the body itself. */
@@ -67,7 +70,14 @@ bool listing_goes_on(struct inquiry *q); /* false: the request has failed, or it
 bool listing_wants(struct inquiry *q, const char *name);
 void listing_keep(struct inquiry *q, json_t *item); /* a wanted one; takes ownership */
 void listing_add(struct inquiry *q, json_t *item);  /* both */
-bool listing_write(struct inquiry *q);              /* or the object; frees both */
+/* These four spare a route the description of items on other pages. It first reserves each wanted item.
+ * `numbers` (may be NULL) has those of the item's fields that are cheap to get for all items. */
+void listing_reserve(struct inquiry *q, const char *vhost, const char *name, json_t *numbers);
+bool listing_needs_numbers(const struct inquiry *q); /* false: they would not help to find the page */
+/* By position among the reserved items: whether the reply may need the item. The caller frees the result. */
+bool *listing_needs(struct inquiry *q);
+void listing_fill(struct inquiry *q, size_t position, json_t *item); /* takes ownership */
+bool listing_write(struct inquiry *q);                               /* or the object; frees both */
 
 /* management.c */
 bool inquiry_flag(const struct inquiry *q, const char *argument);
@@ -93,6 +103,7 @@ void set_count_and_rate(json_t *object, const char *name, uint64_t count, double
 void totals_set_messages(json_t *object, const struct totals *t);
 json_t *totals_message_stats(const struct totals *t);
 bool stats_get(struct inquiry *q, const struct status_list **stats); /* fails if they are not complete */
+void stats_free(struct inquiry *q, const struct status_list *stats);
 bool is_listed_queue(const char *mailbox, const char *declared_name);
 /* Writes STREAM/NAME. False: that name is too long, or means an ordinary queue among `all`. */
 bool subscription_queue_name(const mr_mailbox_list *all, const char *stream, const char *subscription,

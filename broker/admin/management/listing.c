@@ -15,7 +15,7 @@
 enum { PAGE_SIZE_DEFAULT = 100, PAGE_SIZE_MAX = 500, FIELDS_BYTES_MAX = 2048 };
 
 struct listed {
-    char *text;
+    char *text;      /* NULL: the item is only reserved */
     char *name;      /* to sort by, after `number` */
     char *unmatched; /* its name, if the filter has yet to match that; else NULL */
     double number;
@@ -140,6 +140,41 @@ void listing_add(struct inquiry *q, json_t *item) {
         json_decref(item);
 }
 
+static struct listed *append(struct listing *l) {
+    xgrow(&l->items, &l->capacity, l->count + 1, sizeof *l->items);
+    l->items[l->count] = (struct listed){.unmatched = l->unmatched, .position = l->count};
+    l->bytes += sizeof *l->items;
+    return &l->items[l->count++];
+}
+
+/* Returns whether the fields have the one to sort by. */
+static bool set_order(struct inquiry *q, struct listed *item, const char *vhost, const char *name,
+                      json_t *fields) {
+    const char *sort = argument(q, "sort");
+    const json_t *key = *sort ? follow(fields, sort, strlen(sort), NULL) : NULL;
+    const char *first = key ? json_string_value(key) : name && strcmp(sort, "name") == 0 ? name : vhost;
+    struct text order = {0};
+    text_add(&order, "%s\1%s", first ? first : "", name ? name : "");
+    q->list.bytes += item->name ? 0 : order.size;
+    free(item->name);
+    item->name = order.data;
+    item->number = json_is_true(key) ? 1 : json_number_value(key);
+    return key;
+}
+
+void listing_reserve(struct inquiry *q, const char *vhost, const char *name, json_t *numbers) {
+    q->list.has_key |= set_order(q, append(&q->list), vhost, name, numbers);
+}
+
+void listing_fill(struct inquiry *q, size_t position, json_t *item) {
+    struct listed *listed = &q->list.items[position];
+    if (!q->list.knows_page)
+        set_order(q, listed, json_string_value(json_object_get(item, "vhost")),
+                  json_string_value(json_object_get(item, "name")), item);
+    listed->text = text_of(q, item);
+    q->list.bytes += strlen(listed->text);
+}
+
 void listing_keep(struct inquiry *q, json_t *item) {
     struct listing *l = &q->list;
     if (l->divert) {
@@ -147,25 +182,35 @@ void listing_keep(struct inquiry *q, json_t *item) {
         json_decref(item);
         return;
     }
-    xgrow(&l->items, &l->capacity, l->count + 1, sizeof *l->items);
-    struct listed *new = &l->items[l->count];
-    *new = (struct listed){.unmatched = l->unmatched, .position = l->count++};
-    const char *sort = argument(q, "sort");
-    const json_t *key = *sort ? follow(item, sort, strlen(sort), NULL) : NULL;
-    const char *vhost = json_string_value(key ? key : json_object_get(item, "vhost"));
-    const char *name = json_string_value(json_object_get(item, "name"));
-    struct text order = {0};
-    text_add(&order, "%s\1%s", vhost ? vhost : "", name ? name : "");
-    new->name = order.data;
-    new->number = json_is_true(key) ? 1 : json_number_value(key);
-    new->text = text_of(q, item);
-    l->bytes += sizeof *new + order.size + strlen(new->text);
+    listing_fill(q, append(l)->position, item);
 }
 
 static int compare(const void *left, const void *right) {
     const struct listed *a = left, *b = right;
     int order = a->number != b->number ? (a->number < b->number ? -1 : 1) : strcmp(a->name, b->name);
     return order ? order : a->position < b->position ? -1 : 1;
+}
+
+bool listing_needs_numbers(const struct inquiry *q) {
+    const char *sort = argument(q, "sort");
+    return *argument(q, "page") && *sort && strcmp(sort, "name") != 0 && strcmp(sort, "vhost") != 0;
+}
+
+bool *listing_needs(struct inquiry *q) {
+    struct listing *l = &q->list;
+    size_t page = count_argument(q, "page", 0), size = count_argument(q, "page_size", PAGE_SIZE_DEFAULT);
+    bool *needed = xcalloc(l->count + 1, sizeof *needed), reverse = inquiry_flag(q, "sort_reverse");
+    l->knows_page = page && l->count && (l->has_key || !listing_needs_numbers(q));
+    for (size_t i = 0; i < l->count; i++)
+        l->knows_page &= !l->items[i].unmatched;
+    if (!l->knows_page)
+        return memset(needed, true, l->count);
+    struct listed *sorted = memcpy(xcalloc(l->count, sizeof *sorted), l->items, l->count * sizeof *sorted);
+    qsort(sorted, l->count, sizeof *sorted, compare);
+    for (size_t i = (page - 1) * size; i < page * size && i < l->count; i++)
+        needed[sorted[reverse ? l->count - 1 - i : i].position] = true;
+    free(sorted);
+    return needed;
 }
 
 static void write_list(struct inquiry *q) {
@@ -180,16 +225,20 @@ static void write_list(struct inquiry *q) {
         declare_fail(&q->by, AMQP_PRECONDITION_FAILED, "page_out_of_range");
         return;
     }
+    bool reverse = inquiry_flag(q, "sort_reverse");
+    size_t shown = 0, written = 0;
+    for (size_t i = from; i < to; i++) /* a reserved item may have been deleted */
+        shown += l->items[reverse ? count - 1 - i : i].text != NULL;
     if (page)
         text_add(
             out,
             "{\"filtered_count\":%zu,\"item_count\":%zu,\"page\":%zu,\"page_count\":%zu,\"page_size\":%zu,"
             "\"total_count\":%zu,\"items\":",
-            count, to - from, page, (count + size - 1) / size, size, l->total);
-    bool reverse = inquiry_flag(q, "sort_reverse");
+            count, shown, page, (count + size - 1) / size, size, l->total);
     text_add(out, "[");
     for (size_t i = from; i < to && inquiry_has_room(q, 0); i++)
-        text_add(out, "%s%s", i > from ? "," : "", l->items[reverse ? count - 1 - i : i].text);
+        if (l->items[reverse ? count - 1 - i : i].text)
+            text_add(out, "%s%s", written++ ? "," : "", l->items[reverse ? count - 1 - i : i].text);
     text_add(out, page ? "]}" : "]");
 }
 

@@ -4,7 +4,7 @@
  * routes. A request waits for the cluster, on any thread but the loop's.
  *
  * Invariants:
- * - The module's state is constant. Requests share nothing else, and no reply is cached.
+ * - Requests share only the statistics of mirror.h, which each use brings up to date. No reply is cached.
  * - A change needs a login, and runs on the connection of its user, so the gateway decides the rights.
  * - A change does not begin after its client has left.
  */
@@ -16,8 +16,10 @@
 #include "admin/collector/collector.h"
 #include "admin/router/router.h"
 
-/* client: the node's own. logins NULL: nobody has to log in. The result lasts as long as the process. */
-struct management *management_new(const struct config *config, mr_client *client, struct logins *logins,
+/* client: the node's own, opened with `options`. logins NULL: nobody has to log in. The arguments and the
+ * result last as long as the process. */
+struct management *management_new(const struct config *config, mr_client *client,
+                                  const mr_client_options *options, struct logins *logins,
                                   struct rates *rates);
 
 /* Each kind has its own threads. */

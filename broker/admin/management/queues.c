@@ -6,7 +6,9 @@
 #include <string.h>
 
 #include "admin/management/inquiry.h"
+#include "admin/management/mirror.h"
 #include "admin/router/router.h"
+#include "base/xalloc.h"
 #include "client/json/arguments.h"
 #include "client/json/json.h"
 #include "client/json/policy.h"
@@ -17,6 +19,7 @@
 enum {
     COUNT_ATTEMPTS = 3,   /* for a slow leader; the gateway waits at least a second each time */
     NAMES_CALL_MS = 1000, /* for the subscriptions of a stream without a leader */
+    NAMED_MAX = 500,      /* instead of more mailboxes, all are fetched */
     COUNT_CALL_MS = 5000  /* more than the gateway gives a slow leader */
 };
 
@@ -34,13 +37,21 @@ static bool has_all_numbers(const struct inquiry *q, const struct status_list *s
     return stats->complete || names_silent;
 }
 
+void stats_free(struct inquiry *q, const struct status_list *stats) {
+    mirror_release(q->all->mirror, stats);
+}
+
 bool stats_get(struct inquiry *q, const struct status_list **stats) {
+    mr_client *client = q->by.client;
+    bool sees_all = client == q->all->client || access_allows(client, MAY_SEE_ALL, "");
     for (int attempt = 1; attempt <= COUNT_ATTEMPTS; attempt++) {
-        if (internal_status(q->by.client, list_budget_queues_ms(), stats, &q->by.error) != MR_OK)
+        int code = sees_all ? mirror_get(q->all->mirror, client, list_budget_queues_ms(), stats, &q->by.error)
+                            : internal_status(client, list_budget_queues_ms(), stats, &q->by.error);
+        if (code != MR_OK)
             return false;
         if (has_all_numbers(q, *stats))
             return true;
-        mr_info_free(*stats);
+        stats_free(q, *stats);
         *stats = NULL;
     }
     error_of(&q->by.error, MR_EUNAVAILABLE, "a node has not reported the numbers of its queues in time");
@@ -55,24 +66,34 @@ static int by_mailbox_name(const void *name, const void *info) {
     return strcmp(name, (*(const mr_mailbox_info *const *)info)->name);
 }
 
-static bool is_declared_as(const mr_mailbox_list *all, const char *mailbox, const char *queue) {
+static const mr_mailbox_info *find_mailbox(const mr_mailbox_list *all, const char *mailbox) {
     const mr_mailbox_info *const *found =
         bsearch(mailbox, all->mailboxes, all->count, sizeof *all->mailboxes, by_mailbox_name);
-    return found && strcmp((*found)->settings->declared_name, queue) == 0;
+    return found ? *found : NULL;
 }
 
-bool subscription_queue_name(const mr_mailbox_list *all, const char *stream, const char *subscription,
-                             char name[ROUTE_NAME_BYTES]) {
+static bool is_declared_as(const mr_mailbox_list *all, const char *mailbox, const char *queue) {
+    const mr_mailbox_info *found = find_mailbox(all, mailbox);
+    return found && strcmp(found->settings->declared_name, queue) == 0;
+}
+
+/* Writes STREAM/NAME, and the mailboxes that an ordinary queue of that name may have. False: too long. */
+static bool name_subscription(const char *stream, const char *subscription, char name[ROUTE_NAME_BYTES],
+                              struct queue_names *names) {
     char prefix[ROUTE_PREFIX_BYTES], address[ROUTE_ADDRESS_BYTES];
-    struct queue_names names;
     size_t prefix_size = route_prefix_size(stream);
     if (snprintf(name, ROUTE_NAME_BYTES, "%s/%s", stream + prefix_size, subscription) >= ROUTE_NAME_BYTES)
         return false;
     snprintf(prefix, sizeof prefix, "%.*s", (int)prefix_size, stream);
     route_address(prefix, name, address);
-    if (!route_candidates(address, &names))
-        return false;
-    return !is_declared_as(all, names.escaped, name) && !is_declared_as(all, names.hashed, name);
+    return route_candidates(address, names);
+}
+
+bool subscription_queue_name(const mr_mailbox_list *all, const char *stream, const char *subscription,
+                             char name[ROUTE_NAME_BYTES]) {
+    struct queue_names names;
+    return name_subscription(stream, subscription, name, &names) &&
+           !is_declared_as(all, names.escaped, name) && !is_declared_as(all, names.hashed, name);
 }
 
 static struct totals totals_of_subscription(const struct subscription_status *s, struct rate rate) {
@@ -330,6 +351,24 @@ static json_t *name_or_null(const char *name) {
     return name[0] ? json_name(name) : json_null();
 }
 
+static void set_numbers(json_t *json, const struct figures *f) {
+    const struct totals *t = &f->totals;
+    set_count(json, "message_bytes", f->bytes);
+    set_count(json, "memory", f->memory_bytes);
+    json_object_set_new(json, "consumer_utilisation", json_real(utilisation_of(f)));
+    json_object_set_new(json, "consumer_capacity", json_real(utilisation_of(f)));
+    json_object_set_new(json, "head_message_timestamp",
+                        f->oldest_us ? json_integer(f->oldest_us / USEC_S) : json_null());
+    set_count(json, "consumers", t->counts.consumers);
+    totals_set_messages(json, t);
+    json_object_set_new(json, "message_stats", totals_message_stats(t));
+    json_object_set_new(json, "idle_since", json_time(t->rate.idle_since_us));
+    if (f->traffic.known) {
+        set_count(json, "mailroom_reader_lag", f->traffic.lag);
+        set_count(json, "mailroom_skipped", f->traffic.skipped);
+    }
+}
+
 /* Numbers that no leader has given are left out, as RabbitMQ does for a queue that is down. */
 static json_t *describe(struct inquiry *q, const mr_mailbox_info *m, const char *name,
                         const struct figures *f) {
@@ -355,22 +394,9 @@ static json_t *describe(struct inquiry *q, const mr_mailbox_info *m, const char 
         json_object_set_new(json, "node", json_name(f->node));
     if (t->counts.incomplete)
         return json;
-    set_count(json, "message_bytes", f->bytes);
-    set_count(json, "memory", f->memory_bytes);
-    json_object_set_new(json, "consumer_utilisation", json_real(utilisation_of(f)));
-    json_object_set_new(json, "consumer_capacity", json_real(utilisation_of(f)));
-    json_object_set_new(json, "head_message_timestamp",
-                        f->oldest_us ? json_integer(f->oldest_us / USEC_S) : json_null());
-    set_count(json, "consumers", t->counts.consumers);
+    set_numbers(json, f);
     if (s->quorum)
         set_count(json, "messages_dlx", t->counts.dying);
-    totals_set_messages(json, t);
-    json_object_set_new(json, "message_stats", totals_message_stats(t));
-    json_object_set_new(json, "idle_since", json_time(t->rate.idle_since_us));
-    if (f->traffic.known) {
-        set_count(json, "mailroom_reader_lag", f->traffic.lag);
-        set_count(json, "mailroom_skipped", f->traffic.skipped);
-    }
     return json;
 }
 
@@ -409,70 +435,146 @@ static int by_name(const void *name, const void *stats) {
     return strcmp(name, (*(const struct mailbox_status *const *)stats)->name);
 }
 
-static bool wants_queue(struct inquiry *q, const char *name) {
-    json_t *shown = json_name(name);
-    bool wanted = listing_wants(q, json_string_value(shown));
-    json_decref(shown);
-    return wanted;
+static bool is_counted_as(const struct status_list *all, const char *mailbox, const char *queue) {
+    const struct mailbox_status *const *found =
+        bsearch(mailbox, all->mailboxes, all->count, sizeof *all->mailboxes, by_name);
+    return found && strcmp((*found)->declared_name, queue) == 0;
 }
 
-static void list_subscription(struct inquiry *q, const mr_mailbox_list *all, const mr_mailbox_info *stream,
-                              const char *subscription, const struct figures *f) {
-    char name[ROUTE_NAME_BYTES];
-    if (subscription_queue_name(all, stream->name, subscription, name) && wants_queue(q, name))
-        listing_keep(q, describe(q, stream, name, f));
+/* A queue that the list has reserved. */
+struct row {
+    const struct mailbox_status *mailbox;
+    const struct subscription_status *subscription; /* of a stream that has a leader; otherwise NULL */
+    char *subscription_queue;                       /* STREAM/NAME; NULL: the queue is the mailbox */
+};
+
+struct rows {
+    const struct status_list *stats;
+    struct row *items;
+    size_t count, capacity;
+};
+
+static const char *name_of_row(const struct row *r) {
+    return r->subscription_queue ? r->subscription_queue
+                                 : route_queue_declared(r->mailbox->name, r->mailbox->declared_name);
 }
 
-static void list_subscriptions(struct inquiry *q, const mr_mailbox_list *all, const mr_mailbox_info *stream,
-                               const struct mailbox_status *stats) {
-    for (size_t i = 0; i < stats->subscriptions_count; i++) {
-        struct figures f = figures_of_subscription(q->all, stats, stats->subscriptions[i]);
-        list_subscription(q, all, stream, stats->subscriptions[i]->name, &f);
+static struct figures figures_of_row(struct management *m, const struct row *r) {
+    if (r->subscription)
+        return figures_of_subscription(m, r->mailbox, r->subscription);
+    if (r->subscription_queue)
+        return (struct figures){.totals.counts.incomplete = true, .node = "", .of_subscription = true};
+    return figures_in_list(m, r->mailbox);
+}
+
+static json_t *numbers_of_row(struct management *m, const struct row *r) {
+    struct figures f = figures_of_row(m, r);
+    json_t *numbers = json_object();
+    if (!f.totals.counts.incomplete)
+        set_numbers(numbers, &f);
+    return numbers;
+}
+
+static void reserve(struct inquiry *q, struct rows *rows, struct row r) {
+    json_t *name = json_name(name_of_row(&r));
+    if (listing_wants(q, json_string_value(name))) {
+        json_t *vhost = inquiry_vhost(q, r.mailbox->name);
+        json_t *numbers = listing_needs_numbers(q) ? numbers_of_row(q->all, &r) : NULL;
+        listing_reserve(q, json_string_value(vhost), json_string_value(name), numbers);
+        json_decref(numbers);
+        json_decref(vhost);
+        r.subscription_queue = r.subscription_queue ? xstrdup(r.subscription_queue) : NULL;
+        xgrow(&rows->items, &rows->capacity, rows->count + 1, sizeof *rows->items);
+        rows->items[rows->count++] = r;
     }
+    json_decref(name);
+}
+
+static void reserve_subscription(struct inquiry *q, struct rows *rows, const struct mailbox_status *stream,
+                                 const char *subscription, const struct subscription_status *stats) {
+    char name[ROUTE_NAME_BYTES];
+    struct queue_names names;
+    if (name_subscription(stream->name, subscription, name, &names) &&
+        !is_counted_as(rows->stats, names.escaped, name) && !is_counted_as(rows->stats, names.hashed, name))
+        reserve(q, rows, (struct row){stream, stats, name});
 }
 
 /* Without a leader, only the controller knows the subscriptions. False: the controller has not told them. */
-static bool list_subscriptions_as_down(struct inquiry *q, const mr_mailbox_list *all,
-                                       const mr_mailbox_info *stream) {
-    const struct figures down = {.totals.counts.incomplete = true, .node = "", .of_subscription = true};
+static bool reserve_subscriptions_as_down(struct inquiry *q, struct rows *rows,
+                                          const struct mailbox_status *stream) {
     const mr_subscription_list *list;
     if (mr_subscriptions(q->all->client, stream->name, NAMES_CALL_MS, &list, NULL) != MR_OK)
         return false;
     for (size_t i = 0; i < list->count; i++)
-        list_subscription(q, all, stream, list->subscriptions[i]->name, &down);
+        reserve_subscription(q, rows, stream, list->subscriptions[i]->name, NULL);
     mr_info_free(list);
     return true;
 }
 
-bool queues_list(struct inquiry *q) {
+static void reserve_all(struct inquiry *q, struct rows *rows) {
     bool controller_answers = true;
+    for (size_t i = 0; i < rows->stats->count; i++) {
+        const struct mailbox_status *m = rows->stats->mailboxes[i];
+        if (!inquiry_covers(q, m->name) || !is_listed_queue(m->name, m->declared_name))
+            continue;
+        reserve(q, rows, (struct row){m});
+        if (m->stream && m->without_leader && controller_answers)
+            controller_answers = reserve_subscriptions_as_down(q, rows, m);
+        for (size_t k = 0; m->stream && !m->without_leader && k < m->subscriptions_count; k++)
+            reserve_subscription(q, rows, m, m->subscriptions[k]->name, m->subscriptions[k]);
+    }
+}
+
+/* Fetches the settings of only those queues that the reply needs. */
+static void fill_needed(struct inquiry *q, const struct rows *rows) {
     const mr_mailbox_list *list = NULL;
-    const struct status_list *stats = NULL;
-    bool done = mr_mailboxes(q->by.client, list_budget_queues_ms(), &list, &q->by.error) == MR_OK &&
-                stats_get(q, &stats);
-    for (size_t i = 0; done && stats->count && i < list->count; i++) {
-        const mr_mailbox_info *m = list->mailboxes[i];
-        const struct mailbox_status *const *found =
-            bsearch(m->name, stats->mailboxes, stats->count, sizeof *stats->mailboxes, by_name);
-        if (!found || !inquiry_covers(q, m->name) || !is_listed_queue(m->name, m->settings->declared_name))
+    const char **names = xcalloc(rows->count + 1, sizeof *names);
+    bool *needed = listing_needs(q);
+    size_t count = 0;
+    for (size_t i = 0; i < rows->count; i++)
+        if (needed[i] && (!count || names[count - 1] != rows->items[i].mailbox->name))
+            names[count++] = rows->items[i].mailbox->name;
+    if (count > NAMED_MAX)
+        mr_mailboxes_in(q->by.client, q->vhost, list_budget_queues_ms(), &list, &q->by.error);
+    else if (count)
+        internal_mailboxes_named(q->by.client, names, count, list_budget_queues_ms(), &list, &q->by.error);
+    for (size_t i = 0; list && i < rows->count && listing_goes_on(q); i++) {
+        const struct row *r = &rows->items[i];
+        const mr_mailbox_info *m = needed[i] ? find_mailbox(list, r->mailbox->name) : NULL;
+        if (!m)
             continue;
-        const char *name = route_queue_declared(m->name, m->settings->declared_name);
-        if (wants_queue(q, name)) {
-            struct figures f = figures_in_list(q->all, *found);
-            json_t *queue = describe(q, m, name, &f);
-            set_listed_members(queue, *found);
-            listing_keep(q, queue);
-        }
-        if (!(*found)->stream)
-            continue;
-        if (!(*found)->without_leader)
-            list_subscriptions(q, list, m, *found);
-        else if (controller_answers)
-            controller_answers = list_subscriptions_as_down(q, list, m);
+        struct figures f = figures_of_row(q->all, r);
+        json_t *queue = describe(q, m, name_of_row(r), &f);
+        if (!f.of_subscription)
+            set_listed_members(queue, r->mailbox);
+        listing_fill(q, i, queue);
     }
     mr_info_free(list);
-    mr_info_free(stats);
-    return done;
+    free(needed);
+    free(names);
+}
+
+/* Any list of mailboxes makes the gateway catch up, so that it knows the queues created on other nodes. */
+static bool catch_up(struct inquiry *q) {
+    const mr_mailbox_list *none = NULL;
+    internal_mailboxes_named(q->by.client, (const char *[]){""}, 1, list_budget_queues_ms(), &none,
+                             &q->by.error);
+    mr_info_free(none);
+    return !q->by.error.code;
+}
+
+bool queues_list(struct inquiry *q) {
+    struct rows rows = {0};
+    if (!catch_up(q) || !stats_get(q, &rows.stats))
+        return false;
+    reserve_all(q, &rows);
+    if (!q->by.error.code)
+        fill_needed(q, &rows);
+    for (size_t i = 0; i < rows.count; i++)
+        free(rows.items[i].subscription_queue);
+    free(rows.items);
+    stats_free(q, rows.stats);
+    return !q->by.error.code;
 }
 
 /* All queues, unless the user has a virtual host that is called like this route. */

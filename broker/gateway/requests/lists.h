@@ -38,8 +38,8 @@ void lists_forget_session(const struct session *s);
 /* Sessions of one user share their turns. Without logins, each session has its own. */
 bool lists_same_party(const struct session *a, const struct session *b);
 
-/* mailbox_list.c. vhost "": all virtual hosts. */
-void mailbox_list_begin(struct session *s, uint64_t request, usec_t deadline, const char *vhost);
+/* mailbox_list.c */
+void mailbox_list_begin(struct session *s, uint64_t request, usec_t deadline, const Mr__MailboxesGet *what);
 /* exchange_list.c */
 void exchange_list_begin(struct session *s, uint64_t request, usec_t deadline, const Mr__ExchangeList *what);
 

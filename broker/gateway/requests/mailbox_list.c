@@ -40,9 +40,38 @@ static bool is_in_host(void *prefix, const struct map_mailbox *box) {
     return !prefix || vhost_contains(prefix, box->name);
 }
 
-void mailbox_list_begin(struct session *s, uint64_t request, usec_t deadline, const char *vhost) {
+enum { NAMED_MAX = 1024 }; /* instead of more, all mailboxes are listed */
+
+struct named {
+    size_t count;
+    uint64_t ids[];
+};
+
+static uint64_t *select_named(void *ctx, size_t *count) {
+    const struct named *n = ctx;
+    *count = n->count;
+    return memcpy(xcalloc(n->count + 1, sizeof *n->ids), n->ids, n->count * sizeof *n->ids);
+}
+
+static void list_named(struct session *s, uint64_t request, usec_t deadline, const Mr__MailboxesGet *what) {
+    static const struct list_kind kind = {.select = select_named, .send = send_mailboxes, .end = free};
+    struct named *n = xcalloc(1, sizeof *n + what->n_only * sizeof *n->ids);
+    for (size_t i = 0; i < what->n_only; i++) {
+        const struct map_mailbox *box = map_find(&s->gateway->map, what->only[i]);
+        if (box)
+            n->ids[n->count++] = box->id;
+    }
+    lists_add(s, request, deadline, "", &kind, n);
+}
+
+void mailbox_list_begin(struct session *s, uint64_t request, usec_t deadline, const Mr__MailboxesGet *what) {
     static const struct list_kind kind = {
         .wants = is_in_host, .send = send_mailboxes, .end = free, .reports_gaps = true};
+    const char *vhost = what->vhost;
+    if (what->n_only && what->n_only <= NAMED_MAX && !vhost[0]) {
+        list_named(s, request, deadline, what);
+        return;
+    }
     char *prefix = vhost[0] && strlen(vhost) < ROUTE_NAME_BYTES ? xmalloc(ROUTE_PREFIX_BYTES) : NULL;
     if (prefix)
         route_prefix(vhost, prefix);

@@ -140,8 +140,8 @@ void proxy_user_unlock(mr_client *client) {
 int proxy_stats_watch(mr_client *client, const struct proxy_stats_query *query, int64_t timeout_ms,
                       struct proxy_stats *out) {
     *out = (struct proxy_stats){0};
-    int code =
-        stats_watch(client, query->only_changes, query->also, query->also_count, timeout_ms, &out->stats);
+    int code = stats_watch(client, query->only_changes, query->also, query->also_count, timeout_ms,
+                           &out->stats, query->error);
     if (code != MR_OK)
         return code;
     const Mr__Response *response = info_response(out->stats);

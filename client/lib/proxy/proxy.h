@@ -172,6 +172,7 @@ struct proxy_stats_query {
     bool only_changes; /* the caller has the result of the client's previous call */
     const char **also; /* mailboxes to list even if they have not changed */
     size_t also_count;
+    mr_error *error; /* gets the reason of a failure; may be NULL */
 };
 
 struct proxy_stats {

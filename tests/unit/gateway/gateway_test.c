@@ -590,7 +590,7 @@ STORY(gateway, requests_to_the_controller_survive_its_restart, world_ready()) {
 STORY(gateway, a_request_without_an_answer_times_out, world_ready()) {
     struct end *c = client(w, 0);
     SEND(c->link, request, .request = 12, .deadline_us = 100 * USEC_MS,
-         .what_case = MR__REQUEST__WHAT_CLUSTER_STATUS, .cluster_status = NEW(empty));
+         .what_case = MR__REQUEST__WHAT_CLUSTER_STATUS, .cluster_status = NEW(cluster_status_get));
     Mr__Response *got = end_expect(c, FRAME_RESPONSE);
     cr_assert_eq(got->code, ERR_TIMEOUT);
 }
@@ -675,6 +675,23 @@ static void request_list(struct world *w, struct end *c) {
          .what_case = MR__REQUEST__WHAT_MAILBOX_LIST, .mailbox_list = NEW(mailboxes_get));
     const Mr__Request *r = end_expect(&w->controller, FRAME_REQUEST);
     SEND(w->controller.link, response, .request = r->request, .mailbox_list = NEW(mailbox_list));
+}
+
+STORY(gateway, a_list_by_names_has_no_other_mailboxes, world_ready()) {
+    char *names[] = {"orders", "missing"};
+    unsigned frames;
+    w->controller.catches_up = true;
+    struct end *c = client(w, 0);
+    map_add_many(w, 0, 10);
+    SEND(c->link, request, .request = 12, .deadline_us = 60 * USEC_S,
+         .what_case = MR__REQUEST__WHAT_MAILBOX_LIST,
+         .mailbox_list = NEW(mailboxes_get, .only = names, .n_only = 2));
+    const Mr__Request *r = end_expect(&w->controller, FRAME_REQUEST);
+    SEND(w->controller.link, response, .request = r->request, .mailbox_list = NEW(mailbox_list));
+    Mr__Response *got = joined_response(c, &frames);
+    cr_assert_eq(got->mailbox_list->n_mailboxes, 1);
+    cr_assert_str_eq(got->mailbox_list->mailboxes[0]->name, "orders");
+    mr__response__free_unpacked(got, NULL);
 }
 
 STORY(gateway, sixty_thousand_mailboxes_are_listed_in_several_frames, world_ready()) {

@@ -196,7 +196,7 @@ STORY_BETWEEN(begin, end, rights, administrators_and_nodes_log_in_with_keys_from
     Mr__Request *passed_on = end_expect(&w->controller, FRAME_REQUEST);
     cr_assert_str_eq(passed_on->by, "root");
     cr_assert_eq(ask(node, &remove)->code, ERR_DENIED);
-    SEND(node->link, request, .what_case = MR__REQUEST__WHAT_CLUSTER_STATUS, .cluster_status = NEW(empty));
+    SEND(node->link, request, .what_case = MR__REQUEST__WHAT_CLUSTER_STATUS, .cluster_status = NEW(cluster_status_get));
     end_expect(&w->controller, FRAME_REQUEST);
 
     texts.administrators = "";
