@@ -2,6 +2,7 @@
 """The rows of the other commands."""
 
 import json
+import re
 import subprocess
 from functools import partial
 
@@ -80,6 +81,9 @@ def logins(lab: Lab, count: int, with_password: bool) -> Cost:
     user, name = lab.new_name(), lab.mailbox()
     lab.cli(f'user create {user} --publish {name} --credentials {user}.credentials' + ' --password' * with_password,
             input=PASSWORD)
+    if with_password:  # a key in the file would go first
+        file = lab.cluster.folder / f'{user}.credentials'
+        file.write_text(re.sub(r'(?m)^secret .*\n', '', file.read_text()))
     cost = lab.timed(*[lab.command(f'--credentials {user}.credentials publish {name} text',
                                    env={'MAILROOM_PASSWORD': PASSWORD})] * count)
     lab.expect(name, ready=count)
