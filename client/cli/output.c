@@ -12,6 +12,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "base/codec.h"
 #include "base/now.h"
 #include "base/units.h"
 #include "client/cli/cli.h"
@@ -198,11 +199,35 @@ bool print_body(const void *body, size_t size) {
     return written && putchar('\n') != EOF;
 }
 
+bool json_write_text(FILE *to, const char *line) {
+    return line && (on_terminal() ? print_json_escaped(to, line) : fputs(line, to) != EOF) &&
+           fputc('\n', to) != EOF;
+}
+
 bool json_write_line(FILE *to, char *line) {
-    bool written = line && (on_terminal() ? print_json_escaped(to, line) : fputs(line, to) != EOF) &&
-                   fputc('\n', to) != EOF;
+    bool written = json_write_text(to, line);
     free(line);
     return written;
+}
+
+static int add_piece(const char *piece, size_t size, void *buffer) {
+    struct encoder *e = buffer;
+    if (e->capacity - e->size < size)
+        encoder_reserve(e, size);
+    if (size == 1) /* most pieces are one sign */
+        e->data[e->size] = (uint8_t)*piece;
+    else
+        memcpy(e->data + e->size, piece, size);
+    e->size += size;
+    return 0;
+}
+
+const char *json_message_line(json_t *message, struct encoder *buffer) {
+    buffer->size = 0;
+    int failed = json_dump_callback(message, add_piece, buffer, JSON_COMPACT);
+    json_decref(message);
+    encode_u8(buffer, 0);
+    return failed ? NULL : (const char *)buffer->data;
 }
 
 bool json_write(FILE *to, json_t *value) {

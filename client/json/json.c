@@ -43,15 +43,24 @@ json_t *json_error(const mr_error *error) {
 }
 
 const char *time_text(int64_t us, int digits, char out[TIME_TEXT_BYTES]) {
+    static _Thread_local struct { /* the messages of a batch have the same time */
+        int64_t us;
+        int digits;
+        char text[TIME_TEXT_BYTES];
+    } last;
+    if (us == last.us && digits == last.digits)
+        return memcpy(out, last.text, TIME_TEXT_BYTES);
     time_t seconds = (time_t)(us / 1000000);
     int fraction = (int)(us % 1000000);
     struct tm utc;
     gmtime_r(&seconds, &utc);
     for (int i = digits; i < 6; i++)
         fraction /= 10;
-    size_t n = strftime(out, TIME_TEXT_BYTES, "%Y-%m-%dT%H:%M:%S", &utc);
-    snprintf(out + n, TIME_TEXT_BYTES - n, ".%0*dZ", digits, fraction);
-    return out;
+    size_t n = strftime(last.text, TIME_TEXT_BYTES, "%Y-%m-%dT%H:%M:%S", &utc);
+    snprintf(last.text + n, TIME_TEXT_BYTES - n, ".%0*dZ", digits, fraction);
+    last.us = us;
+    last.digits = digits;
+    return memcpy(out, last.text, TIME_TEXT_BYTES);
 }
 
 static char *base64(const uint8_t *p, size_t size) {
@@ -77,15 +86,14 @@ json_t *json_name(const char *name) {
 }
 
 void json_set_bytes(json_t *object, const char *name, const void *data, size_t size) {
-    json_t *text = json_stringn(size ? data : "", size); /* NULL if it is not UTF-8 */
-    if (text) {
-        json_object_set_new(object, name, text);
+    if (utf8_part(data, size) == size) {
+        json_object_set_new(object, name, json_stringn_nocheck(size ? data : "", size));
         return;
     }
     char other[300];
     snprintf(other, sizeof other, "%.280s_base64", name);
     char *encoded = base64(data, size);
-    json_object_set_new(object, other, json_string(encoded));
+    json_object_set_new(object, other, json_string_nocheck(encoded));
     free(encoded);
 }
 

@@ -43,6 +43,8 @@ json_t *json_deaths(const char *node, const mr_death_list *list);
 json_t *json_message(const mr_message *message);
 json_t *json_peeked(const char *mailbox,
                     const mr_peeked *message); /* as json_message, and body_size, state */
+/* As json_peeked, without mailbox, body_size, attempt and state. Takes ownership of headers. */
+json_t *json_stored(const mr_peeked *message, json_t *headers);
 /* As json_peeked, and "subscriptions": {NAME: {"state","attempts","holder"}}. "holder" may be null. */
 json_t *json_match(const mr_match *match);
 json_t *json_notes(const mr_notes *notes); /* an array of texts; NULL if there are none */

@@ -52,8 +52,11 @@ static void add_death(json_t *all, const mr_dead *d) {
 /* A scheduled message has no offset yet. */
 static json_t *message_json(const char *mailbox, uint32_t partition, uint64_t offset, const void *key,
                             size_t key_size, json_t *headers) {
-    json_t *all = json_pack("{s:s*, s:I, s:o}", "mailbox", mailbox, "partition", (json_int_t)partition,
-                            "offset", offset == UINT64_MAX ? json_null() : json_integer((json_int_t)offset));
+    json_t *all = json_object();
+    if (mailbox)
+        json_object_set_new(all, "mailbox", json_string(mailbox));
+    json_object_set_new(all, "partition", json_integer(partition));
+    json_object_set_new(all, "offset", offset == UINT64_MAX ? json_null() : json_integer((json_int_t)offset));
     if (key_size)
         json_set_bytes(all, "key", key, key_size);
     else
@@ -91,17 +94,11 @@ static size_t shown_size(const mr_peeked *m) {
     return text && m->payload_shown - text < UTF8_CHARACTER_BYTES_MAX ? text : m->payload_shown;
 }
 
-json_t *json_peeked(const char *mailbox, const mr_peeked *m) {
-    json_t *headers = json_object();
-    for (size_t i = 0; i < m->headers_count; i++)
-        add_header(headers, m->headers[i].name, strlen(m->headers[i].name), m->headers[i].value,
-                   m->headers[i].value_size);
-    uint64_t offset = state_is(m->state, STATE_SCHEDULED) ? UINT64_MAX : m->offset;
-    json_t *all = message_json(mailbox, m->partition, offset, m->key, m->key_size, headers);
-    json_set_bytes(all, "body", m->payload, shown_size(m));
-    json_object_set_new(all, "body_size", json_integer((json_int_t)m->payload_size));
-    json_object_set_new(all, "attempt", json_integer((json_int_t)m->attempts + 1));
-    json_object_set_new(all, "state", json_string(m->state));
+static uint64_t offset_of(const mr_peeked *m) {
+    return state_is(m->state, STATE_SCHEDULED) ? UINT64_MAX : m->offset;
+}
+
+static json_t *with_history(json_t *all, const mr_peeked *m) {
     char time[TIME_TEXT_BYTES];
     json_object_set_new(all, "time", json_string(time_text(m->time_us, 6, time)));
     set_attributes(all, m->priority, m->id, m->due_us);
@@ -110,6 +107,25 @@ json_t *json_peeked(const char *mailbox, const mr_peeked *m) {
     if (m->ttl_ms > 0)
         json_object_set_new(all, "ttl_ms", json_integer(m->ttl_ms));
     return all;
+}
+
+json_t *json_peeked(const char *mailbox, const mr_peeked *m) {
+    json_t *headers = json_object();
+    for (size_t i = 0; i < m->headers_count; i++)
+        add_header(headers, m->headers[i].name, strlen(m->headers[i].name), m->headers[i].value,
+                   m->headers[i].value_size);
+    json_t *all = message_json(mailbox, m->partition, offset_of(m), m->key, m->key_size, headers);
+    json_set_bytes(all, "body", m->payload, shown_size(m));
+    json_object_set_new(all, "body_size", json_integer((json_int_t)m->payload_size));
+    json_object_set_new(all, "attempt", json_integer((json_int_t)m->attempts + 1));
+    json_object_set_new(all, "state", json_string(m->state));
+    return with_history(all, m);
+}
+
+json_t *json_stored(const mr_peeked *m, json_t *headers) {
+    json_t *all = message_json(NULL, m->partition, offset_of(m), m->key, m->key_size, headers);
+    json_set_bytes(all, "body", m->payload, shown_size(m));
+    return with_history(all, m);
 }
 
 json_t *json_match(const mr_match *match) {

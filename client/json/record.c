@@ -84,17 +84,14 @@ static void write_names(json_t *record, const char *field, const char *const *na
 
 json_t *record_write(const mr_peeked *m, bool checks_place) {
     const mr_publication p = record_publication(m);
-    json_t *record = json_peeked(NULL, m), *headers = json_array();
+    json_t *headers = json_array();
     for (size_t i = 0; i < m->headers_count; i++) {
         json_t *header = json_object();
         json_set_bytes(header, "name", m->headers[i].name, strlen(m->headers[i].name));
         json_set_bytes(header, "value", m->headers[i].value, m->headers[i].value_size);
         json_array_append_new(headers, header);
     }
-    json_object_set_new(record, "headers", headers);
-    json_object_del(record, "body_size");
-    json_object_del(record, "attempt");
-    json_object_del(record, "state");
+    json_t *record = json_stored(m, headers);
     if (checks_place)
         json_object_set_new(record, "state", json_integer(place_checksum(record)));
     write_names(record, "settled", m->settled, m->settled_count);
@@ -119,6 +116,8 @@ static json_t *field_of(json_t *object, const char *name) {
 
 static json_t *keep(struct record *r, const char *data, size_t size) {
     json_t *copy = json_stringn_nocheck(data, size);
+    if (!r->decoded)
+        r->decoded = json_array();
     json_array_append_new(r->decoded, copy);
     return copy;
 }
@@ -143,7 +142,7 @@ static const char *bytes_of(struct record *r, json_t *value, const char *name, b
 /* The opposite of json_set_bytes. NULL: missing. */
 static const char *get_bytes(struct record *r, json_t *object, const char *name, size_t *size) {
     char other[32];
-    snprintf(other, sizeof other, "%s" BASE64_SUFFIX, name);
+    memcpy(stpcpy(other, name), BASE64_SUFFIX, sizeof BASE64_SUFFIX);
     bool base64 = field_of(object, other);
     return bytes_of(r, field_of(object, base64 ? other : name), base64 ? other : name, base64, size);
 }
@@ -259,7 +258,7 @@ static const char *unknown_field(json_t *object) {
     json_t *value;
     json_object_foreach(object, name, value) {
         const char *const *known = fields;
-        while (*known && strcmp(*known, name) != 0)
+        while (*known && (**known != *name || strcmp(*known, name) != 0))
             known++;
         if (!*known)
             return name;
@@ -270,7 +269,7 @@ static const char *unknown_field(json_t *object) {
 bool record_read(json_t *object, struct record *out) {
     mr_publication *m = &out->message;
     *m = (mr_publication){.struct_size = sizeof *m, .headers = out->headers, .deaths = out->deaths};
-    out->decoded = json_array();
+    out->decoded = NULL;
     out->error[0] = 0;
     out->unknown = unknown_field(object);
     m->payload = get_bytes(out, object, "body", &m->payload_size);

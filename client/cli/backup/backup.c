@@ -14,8 +14,6 @@
 #include "client/cli/definitions.h"
 #include "client/lib/admin/admin.h"
 
-#define ANY_MESSAGE_BYTES (512 * MIB) /* a stored message may exceed the cluster's present limit */
-
 static volatile sig_atomic_t interrupted;
 
 static void on_interrupt(int number) {
@@ -51,21 +49,10 @@ static uint32_t generation(struct backup *b) {
 }
 
 static void read_back_messages(struct backup *b, const struct source *s) {
-    char file[FOLDER_NAME_BYTES], path[PATH_MAX];
-    struct reader *in = xcalloc(1, sizeof *in);
-    uint64_t count = 0;
-    if (!reader_open(in, folder_path(&b->folder, folder_messages_name(s->id, s->name, file), path)))
-        folder_fail(&b->folder, MR_EIO, "%.150s: %s", path, input_error(&in->input));
-    for (; backup_goes_on(b) && reader_next(in, ANY_MESSAGE_BYTES) && !in->record.unknown; count++) {
-        b->progress.messages++;
-        b->progress.bytes += in->record.message.payload_size;
-        progress_show(&b->progress);
-    }
-    if (in->error.code || count != s->messages)
-        folder_fail(&b->folder, MR_EIO, "a restore could not read %.100s, line %" PRIu64 ": %s", file,
-                    in->input.line, in->error.code ? in->error.text : "it reads back changed");
-    reader_close(in);
-    free(in);
+    char file[FOLDER_NAME_BYTES];
+    uint32_t crc;
+    if (folder_checksum(&b->folder, folder_messages_name(s->id, s->name, file), &crc) && crc != s->crc)
+        folder_fail(&b->folder, MR_EIO, "a restore could not read %.100s: it reads back changed", file);
 }
 
 static void read_back_definitions(struct backup *b, json_t *written) {
@@ -136,7 +123,6 @@ static json_t *commit(struct backup *b, int64_t began_us) {
     json_int_t messages = 0;
     json_t *root = b->definitions, *defined = json_object_get(root, "mailboxes"), *files = json_object();
     progress_end(&b->progress);
-    b->progress = (struct progress){.verb = "checked", .kind = b->progress.kind};
     for (size_t i = 0; i < b->exported->count; i++) { /* an export omits the route of a single partition */
         const mr_mailbox_info *m = b->exported->mailboxes[i];
         if (m->settings->route == MR_ROUTE_ROUND_ROBIN)

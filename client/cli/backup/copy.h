@@ -15,6 +15,7 @@ struct source { /* a mailbox */
     char *name;
     uint64_t id;
     uint64_t messages;    /* in its file */
+    uint32_t crc;         /* of that file */
     uint64_t next_offset; /* of a stream */
     const mr_held *held;  /* NULL: not held, or read already */
     uint64_t listed;      /* its id at the moment T of README.md; 0: it did not exist */

@@ -6,6 +6,8 @@
 #include <stdarg.h>
 #include <string.h>
 
+#include "base/crc.h"
+
 enum {
     PROGRESS_TERMINAL_MS = 200,
     PROGRESS_LINES_MS = 10000,
@@ -46,20 +48,43 @@ const char *counted(int64_t count, const char *noun, char out[COUNTED_BYTES]) {
 
 /* ---- writing ---- */
 
+static bool write_summed(struct writer *w) {
+    w->line.data[w->line.size - 1] = '\n';
+    w->crc = crc32c(w->crc, w->line.data, w->line.size);
+    return fwrite(w->line.data, w->line.size, 1, w->to) == 1;
+}
+
 static void write_held(struct writer *w) {
-    if (w->held && !json_write(w->to, w->held))
-        w->error = errno;
+    if (!w->held)
+        return;
+    const char *line = json_message_line(w->held, &w->line);
     w->held = NULL;
+    if (!line)
+        w->error = EILSEQ;
+    else if (w->checks_place ? !write_summed(w) : !json_write_text(w->to, line))
+        w->error = errno;
+}
+
+/* Reads the values as a restore will. The file's checksum then spares a backup the parsing of its lines. */
+static void check_held(struct writer *w) {
+    struct record back;
+    if (!record_read(w->held, &back))
+        snprintf(w->flaw, sizeof w->flaw, "%s", back.error);
+    else if (back.changed || back.unknown)
+        snprintf(w->flaw, sizeof w->flaw, "it reads back changed");
+    record_free(&back);
 }
 
 bool writer_add(struct writer *w, const mr_peeked *message) {
     write_held(w);
     w->held = record_write(message, w->checks_place);
     json_object_set_new(w->held, "n", json_integer((json_int_t)++w->count));
+    if (w->checks_place)
+        check_held(w);
     w->progress->messages++;
     w->progress->bytes += message->payload_shown;
     progress_show(w->progress);
-    return !w->error;
+    return !w->error && !w->flaw[0];
 }
 
 /* An empty export gets a line too, so that an empty file is never a complete one. */
@@ -69,6 +94,7 @@ void writer_end(struct writer *w, bool complete) {
     if (complete)
         json_object_set_new(w->held, "last", json_true());
     write_held(w);
+    encoder_free(&w->line);
 }
 
 /* ---- reading ---- */

@@ -9,6 +9,7 @@
 
 #include <stdio.h>
 
+#include "base/codec.h"
 #include "client/cli/cli.h"
 #include "client/cli/input.h"
 #include "client/json/record.h"
@@ -38,9 +39,14 @@ struct writer { /* one export; set the first three */
     uint64_t count;
     json_t *held; /* a line, until it is known whether it is the last one */
     int error;    /* errno */
+    struct encoder line;
+
+    /* for a backup, which checks places */
+    uint32_t crc;                    /* of the file's bytes; set it if the file has some already */
+    char flaw[MR_ERROR_TEXT_BYTES]; /* why a restore could not read the latest message; "": it could */
 };
 
-/* False: see w->error. */
+/* False: see w->error and w->flaw. */
 bool writer_add(struct writer *w, const mr_peeked *message);
 /* Writes the held line; if the export is complete, as its last one. */
 void writer_end(struct writer *w, bool complete);

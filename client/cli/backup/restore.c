@@ -13,6 +13,8 @@
 #include "model/removal.h"
 #include "model/status/states.h"
 
+#define PARSED_BYTES_MAX (128 * MIB) /* files beyond this are parsed again to be stored */
+
 enum {
     STORE_PER_READ = 3, /* storing a file takes about so many times as long as reading it */
     MAILBOX_MS = 10,    /* and each mailbox takes this */
@@ -255,7 +257,7 @@ static void survey(struct restore *r, struct target *t) {
         return;
     }
     s->partitions_count = settings.partitions;
-    saved_survey(s, &r->progress);
+    saved_survey(s, &r->room, &r->progress);
     report_damage(r, s);
     t->ttl_ms = restore_ttl_ms(&settings, s->ttl_ms);
     t->retain_us = settings.retain_time;
@@ -484,6 +486,7 @@ static int restore_all(struct restore *r) {
 
 static int run_restore(struct cli *cli, char **argv) {
     struct restore r = {.cli = cli,
+                        .room = PARSED_BYTES_MAX,
                         .typed = json_object(),
                         .only = json_object(),
                         .crowded = json_object(),

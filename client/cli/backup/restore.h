@@ -35,6 +35,7 @@ struct restore {
     struct restore_guard guard;
     struct target *targets;
     size_t targets_count;
+    size_t room; /* for parsed lines, in bytes */
     unsigned round;
     bool repeats;            /* another round is needed */
     struct missing missing;  /* of the current target */

@@ -7,6 +7,7 @@
 
 #include "base/minmax.h"
 #include "base/xalloc.h"
+#include "client/cli/backup/parsed.h"
 
 enum { DAMAGES_PRINTED_MAX = 100 };
 
@@ -117,13 +118,19 @@ static void count_line(struct saved *s, const struct record *line) {
     s->settled_most = MAX(s->settled_most, line->settled_count);
 }
 
-void saved_survey(struct saved *s, struct progress *progress) {
+void saved_survey(struct saved *s, size_t *room, struct progress *progress) {
     size_t limit = cli_message_limit(s->cli);
     int64_t began = now_ms();
     struct pass *p = pass_open(s, true);
+    bool fits = true;
     s->partitions = xcalloc(s->partitions_count, sizeof *s->partitions);
     for (const struct record *line; (line = pass_next(p, limit));) {
         count_line(s, line);
+        if (fits)
+            parsed_add(&s->parsed, line);
+        fits = fits && s->parsed.size <= *room;
+        if (!fits)
+            encoder_free(&s->parsed);
         progress->messages++;
         progress->bytes += line->message.payload_size;
         progress_show(progress);
@@ -131,10 +138,22 @@ void saved_survey(struct saved *s, struct progress *progress) {
     if (!s->damage && s->lines != s->messages)
         note_damage(p, MR_EINVALID, "damaged: it has not as many messages as the index says");
     pass_close(p);
+    *room -= s->parsed.size;
     s->read_ms = now_ms() - began;
 }
 
+static bool read_parsed(const struct saved *s, saved_visit visit, void *ctx) {
+    struct decoder lines = decoder_of(s->parsed.data, s->parsed.size);
+    struct record line = {0};
+    while (parsed_next(&lines, &line))
+        if (!visit(ctx, &line))
+            return false;
+    return true;
+}
+
 bool saved_read(struct saved *s, saved_visit visit, void *ctx) {
+    if (s->parsed.size)
+        return read_parsed(s, visit, ctx);
     size_t limit = cli_message_limit(s->cli);
     struct pass *p = pass_open(s, false);
     uint64_t count = 0;
@@ -147,4 +166,5 @@ bool saved_read(struct saved *s, saved_visit visit, void *ctx) {
 void saved_free(struct saved *s) {
     free(s->path);
     free(s->partitions);
+    encoder_free(&s->parsed);
 }

@@ -29,13 +29,14 @@ struct saved {
     int64_t ttl_ms;      /* the shortest that a message has; 0: none */
     size_t settled_most; /* the most subscriptions that have settled one message */
     int64_t read_ms;
+    struct encoder parsed; /* all lines (parsed.h); empty if they did not fit */
 };
 
 /* False: stop reading. */
 typedef bool (*saved_visit)(void *ctx, const struct record *line);
 
-/* Prints each damage. */
-void saved_survey(struct saved *s, struct progress *progress);
+/* Prints each damage. Keeps the lines in memory if they fit into *room bytes, and subtracts their size. */
+void saved_survey(struct saved *s, size_t *room, struct progress *progress);
 /* Visits the lines that the survey has counted. False: not all of them. */
 bool saved_read(struct saved *s, saved_visit visit, void *ctx);
 void saved_free(struct saved *s);

@@ -34,6 +34,13 @@ struct placing { /* see mr_restore_place */
     struct batch_part part; /* not in `parts` yet */
 };
 
+struct sent { /* the batch in flight */
+    struct waiter *waiter; /* NULL: there is none */
+    usec_t deadline;
+    uint64_t count;
+    bool is_probe;
+};
+
 struct mr_restore {
     mr_client *client;
     char mailbox[NAME_BYTES_MAX + 1];
@@ -42,6 +49,7 @@ struct mr_restore {
     bool takes_replays;
     mr_error failure; /* the first; nothing is sent after it */
     uint64_t known;   /* messages that were stored already */
+    struct sent sent;
 
     /* the batch that is being filled */
     struct batch_builder built;
@@ -121,30 +129,45 @@ static void finish_built(mr_restore *r) {
     r->list.size = p->parts.size = p->gap = 0;
 }
 
-static mr_receipt send_built(mr_restore *r) {
-    mr_client *c = r->client;
+/* Waits for the receipt of the batch in flight, if there is one. */
+static mr_receipt await_sent(mr_restore *r) {
+    const struct sent sent = r->sent;
     mr_receipt receipt = {0};
-    usec_t deadline;
-    if ((!r->built.count && !r->placing.gap) || r->failure.code ||
-        client_wait_start(c, r->timeout_ms, &deadline, &r->failure) != MR_OK)
+    mr_error error;
+    r->sent = (struct sent){0};
+    if (!sent.waiter)
         return receipt;
+    if (publish_wait(sent.waiter, MR_OK, sent.deadline, &receipt, &error) != MR_OK)
+        r->failure = error; /* this batch precedes the message of any other failure */
+    else if (sent.is_probe)
+        return receipt;
+    else if (receipt.duplicate == RECEIPT_RESTORE_GAP)
+        error_set(&r->failure, MR_ESTALE, "the partition has lost earlier messages of this restore");
+    else if (receipt.duplicate)
+        r->known += sent.count;
+    return receipt;
+}
+
+/* The caller fills the next batch while this one is in flight. */
+static void send_batch(mr_restore *r) {
+    mr_client *c = r->client;
+    uint64_t count = r->built.count;
+    usec_t deadline;
+    if (!count && !r->placing.gap)
+        return;
+    await_sent(r);
+    if (r->failure.code || client_wait_start(c, r->timeout_ms, &deadline, &r->failure) != MR_OK)
+        return;
     finish_built(r);
     struct waiter *w = waiter_new();
     const struct entry e = {.published = publish_waited, .ctx = w, .deadline = deadline, .inner = true};
     client_lock(c);
     int code = publish_restored(c, r->mailbox, r->partition, &r->built, &e, &r->failure);
     client_unlock(c);
-    publish_wait(w, code, deadline, &receipt, &r->failure);
-    return receipt;
-}
-
-static void send_batch(mr_restore *r) {
-    uint64_t count = r->built.count;
-    mr_receipt receipt = send_built(r);
-    if (receipt.duplicate == RECEIPT_RESTORE_GAP)
-        error_set(&r->failure, MR_ESTALE, "the partition has lost earlier messages of this restore");
-    else if (receipt.duplicate)
-        r->known += count;
+    if (code == MR_OK)
+        r->sent = (struct sent){.waiter = w, .deadline = deadline, .count = count};
+    else
+        publish_wait(w, code, deadline, NULL, NULL);
 }
 
 static int names_read(mr_restore *r, const char *const *settled, size_t count, const struct outgoing *o,
@@ -254,10 +277,13 @@ int mr_restore_continue(mr_restore *r, uint32_t partition, uint64_t *stored, mr_
         return MR_EINVALID;
     uint64_t *number = &r->numbers[partition % r->partitions_count];
     send_batch(r);
+    await_sent(r);
     r->placing.used = false;
     *number = INT64_MAX - 1;
     mr_restore_add(r, partition, &empty, NULL, 0, NULL);
-    *stored = *number = send_built(r).offset;
+    send_batch(r);
+    r->sent.is_probe = true;
+    *stored = *number = await_sent(r).offset;
     return result(r, error);
 }
 
@@ -265,6 +291,7 @@ int mr_restore_close(mr_restore *r, uint64_t *known, mr_error *error) {
     if (argument_check(r, "restore", error) != MR_OK)
         return MR_EINVALID;
     send_batch(r);
+    await_sent(r);
     int code = result(r, error);
     if (known)
         *known = r->known;
