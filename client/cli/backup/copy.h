@@ -19,12 +19,12 @@ struct source { /* a mailbox */
     uint64_t next_offset; /* of a stream */
     const mr_held *held;  /* NULL: not held, or read already */
     uint64_t listed;      /* its id at the moment T of README.md; 0: it did not exist */
+    size_t partitions;    /* 0: not known */
     struct gaps gaps;
     UT_hash_handle hh;
 
     /* for nodes that know no holds */
-    uint64_t *offsets; /* how far each partition is read */
-    size_t partitions;
+    uint64_t *offsets;          /* how far each partition is read */
     uint64_t dead_before, dead; /* its count of dead letters after the two latest reads */
 };
 

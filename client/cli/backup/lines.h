@@ -42,7 +42,7 @@ struct writer { /* one export; set the first three */
     struct encoder line;
 
     /* for a backup, which checks places */
-    uint32_t crc;                    /* of the file's bytes; set it if the file has some already */
+    uint32_t crc;                   /* of the file's bytes; set it if the file has some already */
     char flaw[MR_ERROR_TEXT_BYTES]; /* why a restore could not read the latest message; "": it could */
 };
 

@@ -13,6 +13,7 @@
 #include "base/minmax.h"
 #include "base/name.h"
 #include "base/xalloc.h"
+#include "client/lib/tools/tools.h"
 #include "model/status/states.h"
 
 enum method { TAKE_IN_ORDER, TAKE_COMPARED, TAKE_NONE };
@@ -161,10 +162,12 @@ static bool is_source(const struct missing *m) {
 static void ask_partition(struct missing *m, uint32_t number, mr_error *error) {
     struct missing_partition *p = &m->partitions[number];
     const mr_partition_info *live = m->live->partitions[number];
-    if (mr_restore_continue(m->in_order, number, &p->in_order, error) == MR_OK)
+    /* A stored line takes an offset, unless it is scheduled. */
+    bool is_unused = !live->next_offset && !live->scheduled && !m->saved->scheduled_lines;
+    if (!is_unused && mr_restore_continue(m->in_order, number, &p->in_order, error) == MR_OK)
         mr_restore_continue(m->compared, number, &p->compared, error);
     uint64_t of_all = 0;
-    if (!error->code)
+    if (!is_unused && !error->code)
         mr_restore_continue(m->of_all, number, &of_all, error);
     p->has_other_backup = of_all > p->in_order + p->compared;
     p->subscriptions = live->subscriptions_count + json_array_size(m->planned);
@@ -282,6 +285,10 @@ static void conclude(struct missing *m, struct missing_partition *p, const struc
     m->known += MIN(stored, saved->lines - p->absent);
 }
 
+static mr_restore *open_as(const struct missing *m, const uint8_t id[MR_BACKUP_ID_BYTES]) {
+    return internal_restore_open(m->saved->cli->client, m->saved->name, m->live, id, MR_TIMEOUT_DEFAULT);
+}
+
 void missing_find(struct missing *m, const uint8_t backup[MR_BACKUP_ID_BYTES], mr_error *error) {
     const struct saved *s = m->saved;
     uint8_t second[MR_BACKUP_ID_BYTES];
@@ -289,11 +296,11 @@ void missing_find(struct missing *m, const uint8_t backup[MR_BACKUP_ID_BYTES], m
     memcpy(second, backup, sizeof second);
     second[0] ^= 1;
     m->partitions = xcalloc(s->partitions_count, sizeof *m->partitions);
-    if (m->live && !mr_restore_open(s->cli->client, s->name, backup, MR_TIMEOUT_DEFAULT, &m->in_order, error))
-        mr_restore_open(s->cli->client, s->name, second, MR_TIMEOUT_DEFAULT, &m->compared, error);
-    if (m->compared)
-        mr_restore_open(s->cli->client, s->name, (const uint8_t *)BACKUP_ID_OF_ALL, MR_TIMEOUT_DEFAULT,
-                        &m->of_all, error);
+    if (m->live) {
+        m->in_order = open_as(m, backup);
+        m->compared = open_as(m, second);
+        m->of_all = open_as(m, (const uint8_t *)BACKUP_ID_OF_ALL);
+    }
     for (uint32_t i = 0; i < s->partitions_count && !error->code; i++) {
         struct missing_partition *p = &m->partitions[i];
         if (m->live && s->partitions[i].lines)
@@ -317,6 +324,11 @@ bool missing_store(struct missing *m, const struct record *line) {
     mr_restore *to = m->partitions[line->partition].method == TAKE_COMPARED ? m->compared : m->in_order;
     size_t names = line->settled_count + line->replays_count;
     return !mr_restore_add(to, line->partition, &line->message, line->settled, names, NULL);
+}
+
+bool missing_send(struct missing *m) {
+    return m->live && internal_restore_send(m->in_order) == MR_OK &&
+           internal_restore_send(m->compared) == MR_OK;
 }
 
 void missing_close(struct missing *m, mr_error *error) {

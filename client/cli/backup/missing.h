@@ -37,6 +37,9 @@ void missing_find(struct missing *m, const uint8_t backup[MR_BACKUP_ID_BYTES], m
 void missing_read(struct missing *m, saved_visit visit, void *ctx, mr_error *error);
 /* For a line from missing_read. False: missing_close has the error. */
 bool missing_store(struct missing *m, const struct record *line);
+/* Sends the last lines without waiting for their receipts. False: there is no reason to delay missing_close.
+ */
+bool missing_send(struct missing *m);
 /* Waits until all is stored. An earlier error stays. */
 void missing_close(struct missing *m, mr_error *error);
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* mailroom restore: the definitions first, then mailbox after mailbox. */
+/* mailroom restore: the definitions first, then the messages, in the order of their mailboxes. */
 #include <poll.h>
 #include <stdarg.h>
 #include <stdlib.h>
@@ -10,6 +10,7 @@
 #include "client/cli/backup/keeper.h"
 #include "client/cli/backup/restore.h"
 #include "client/cli/backup/stream.h"
+#include "client/lib/admin/admin.h"
 #include "model/removal.h"
 #include "model/status/states.h"
 
@@ -20,6 +21,7 @@ enum {
     MAILBOX_MS = 10,    /* and each mailbox takes this */
     ENDING_MS = 1000,
     SHOW_PAUSE_MS = 10,
+    SHOWN_MS_MAX = 1000, /* an older state of a mailbox is asked for again */
     ROUNDS_MAX = 4
 };
 
@@ -105,10 +107,10 @@ static void read_missing(void *missing, saved_visit visit, void *ctx, mr_error *
 }
 
 /* True: the messages are to be stored. */
-static bool may_store(struct restore *r, const char *name, int64_t rest_ms, mr_error *error) {
-    struct missing *m = &r->missing;
+static bool may_store(struct restore *r, struct missing *m, mr_error *error) {
+    const char *name = m->saved->name;
     const struct incoming in = {name, m->live, m->saved->ttl_ms, m->saved->settled_most, read_missing, m};
-    bool is_safe = restore_guard_check(&r->guard, &in, rest_ms, error);
+    bool is_safe = restore_guard_check(&r->guard, &in, r->rest_ms, error);
     if (is_safe && r->guard.warning[0]) {
         progress_end(&r->progress);
         cli_warn(r->cli, "mailbox %s: %s", name, r->guard.warning);
@@ -136,30 +138,17 @@ static bool store_line(void *restore, const struct record *line) {
     r->progress.messages++;
     r->progress.bytes += line->message.payload_size;
     progress_show(&r->progress);
-    return missing_store(&r->missing, line);
+    return missing_store(&r->storing[r->begun % STORING_MAX].missing, line);
 }
 
-static void restore_mailbox(struct restore *r, struct target *t, int64_t rest_ms) {
+static void mailbox_end(struct restore *r) {
+    struct storing *s = &r->storing[r->ended++ % STORING_MAX];
+    struct target *t = s->target;
+    struct missing *m = &s->missing;
     const char *name = t->saved.name;
     char text[COUNTED_BYTES];
-    mr_error error = {0};
-    struct missing *m = &r->missing;
-    *m = (struct missing){&t->saved, show(r, &t->saved, &error), json_object_size(r->only), r->again};
-    m->planned = json_object_get(r->guard.planned, name);
-    missing_find(m, r->folder.id, &error);
-    if (m->known && m->live && !error.code)
-        restore_guard_reserve(&r->guard, m, rest_ms, &error);
-    bool stores = m->count && !error.code && may_store(r, name, rest_ms, &error);
-    restore_guard_settle(&r->guard, stores);
-    if (stores && m->doubled)
-        cli_warn(r->cli, "mailbox %s: this doubles %s that it still holds; --again adds only what it lacks",
-                 name, counted((int64_t)m->doubled, "message", text));
-    t->began_ms = now_ms();
-    t->lost_before = count_lost(m->live);
-    if (stores && !r->dry_run)
-        missing_read(m, store_line, r, &error);
-    missing_close(m, &error);
-    t->stored = stores && !error.code ? m->count : 0;
+    missing_close(m, &s->error);
+    t->stored = s->stores && !s->error.code ? m->count : 0;
     t->known = m->known;
     t->done = true;
     if (m->survived)
@@ -169,8 +158,46 @@ static void restore_mailbox(struct restore *r, struct target *t, int64_t rest_ms
                        "it lacks %s, which may have been consumed or lost since an earlier restore; "
                        "--mailbox %s --again stores all that it lacks",
                        counted((int64_t)m->doubtful, "message", text), name);
-    note_error(r, t, &error);
+    note_error(r, t, &s->error);
     mr_info_free(m->live);
+}
+
+static void await_storing(struct restore *r, size_t left) {
+    while (r->begun - r->ended > left)
+        mailbox_end(r);
+}
+
+/* A mailbox that makes dead letters by itself is stored alone, because they may enter an earlier one. */
+static bool overlaps(const struct target *t) {
+    return !t->saved.is_stream && !t->ttl_ms && !t->drops_oldest;
+}
+
+/* Takes ownership of `live`, which may be NULL. */
+static void mailbox_begin(struct restore *r, struct target *t, const mr_mailbox_info *live) {
+    const char *name = t->saved.name;
+    char text[COUNTED_BYTES];
+    struct storing *s = &r->storing[r->begun % STORING_MAX];
+    struct missing *m = &s->missing;
+    mr_error *error = &s->error;
+    *s = (struct storing){.target = t};
+    *m = (struct missing){&t->saved, live ? live : show(r, &t->saved, error), json_object_size(r->only),
+                          r->again};
+    m->planned = json_object_get(r->guard.planned, name);
+    missing_find(m, r->folder.id, error);
+    if (m->known && m->live && !error->code)
+        restore_guard_reserve(&r->guard, m, r->rest_ms, error);
+    s->stores = m->count && !error->code && may_store(r, m, error);
+    restore_guard_settle(&r->guard, s->stores);
+    if (s->stores && m->doubled)
+        cli_warn(r->cli, "mailbox %s: this doubles %s that it still holds; --again adds only what it lacks",
+                 name, counted((int64_t)m->doubled, "message", text));
+    t->began_ms = now_ms();
+    t->lost_before = count_lost(m->live);
+    if (s->stores && !r->dry_run)
+        missing_read(m, store_line, r, error);
+    r->begun++;
+    bool may_go_on = missing_send(m) && !error->code && overlaps(t);
+    await_storing(r, may_go_on ? STORING_MAX - 1 : 0);
 }
 
 static void restore_stream(struct restore *r, struct target *t) {
@@ -237,15 +264,29 @@ static bool lacks_policy(const struct restore *r, const struct saved *s, struct 
     return (now.age_us && now.age_us < age_us) || (now.bytes && now.bytes < bytes);
 }
 
-static void survey(struct restore *r, struct target *t) {
+/* Asks for the state of a mailbox ahead of its turn. */
+struct showing {
+    struct restore *restore;
+    struct target *target;
+    bool is_needed;
+    int64_t asked_ms;
+    const mr_mailbox_info *live;
+    mr_error error;
+};
+
+static int show_ahead(mr_client *client, void *showing, mr_error *error) {
+    struct showing *s = showing;
+    if (!s->asked_ms)
+        s->asked_ms = now_ms();
+    if (s->is_needed)
+        mr_mailbox_show(client, s->target->saved.name, MR_TIMEOUT_DEFAULT, &s->live, &s->error);
+    return MR_OK;
+}
+
+static void survey(struct restore *r, struct target *t, const mr_mailbox_info *live, mr_error error) {
     struct saved *s = &t->saved;
     struct mailbox_settings settings;
-    const mr_mailbox_info *live = NULL;
-    mr_error error = {0};
-    if (!json_object_size(r->only))
-        mr_mailbox_show(r->cli->client, s->name, MR_TIMEOUT_DEFAULT, &live, &error);
     t->done = missing_is_original(s, live);
-    mr_info_free(live);
     if (t->done)
         json_array_append_new(r->intact, json_string(s->name));
     if (t->done && !r->dry_run)
@@ -267,6 +308,20 @@ static void survey(struct restore *r, struct target *t) {
     t->deletes_itself = settings.expires || settings.auto_delete;
 }
 
+static void on_shown_for_survey(void *showing, const mr_error *unused) {
+    struct showing *s = showing;
+    struct restore *r = s->restore;
+    r->progress.mailbox++;
+    if (!r->folder.error.code)
+        survey(r, s->target, s->live, s->error);
+    mr_info_free(s->live);
+}
+
+static void survey_later(struct restore *r, struct flight *f, struct target *t) {
+    const struct showing s = {.restore = r, .target = t, .is_needed = !json_object_size(r->only)};
+    flight_add(f, show_ahead, on_shown_for_survey, &s, sizeof s);
+}
+
 /* The sooner its messages expire, the later a mailbox is restored. Streams precede all dead letters. */
 static int by_turn(const void *first, const void *second) {
     const struct target *a = first, *b = second;
@@ -281,6 +336,7 @@ static void survey_all(struct restore *r) {
     json_t *all = json_object_get(r->index, "mailboxes"), *entry;
     const char *name;
     char file[FOLDER_NAME_BYTES], path[PATH_MAX];
+    struct flight flight = {r->cli->client};
     bool chosen = json_object_size(r->only);
     r->targets = xcalloc(json_object_size(all) + 1, sizeof *r->targets);
     r->progress.mailboxes = json_object_size(chosen ? r->only : all);
@@ -291,9 +347,9 @@ static void survey_all(struct restore *r) {
         struct target *t = &r->targets[r->targets_count++];
         t->saved = saved_of(r, name, entry);
         t->saved.path = xstrdup(folder_path(&r->folder, folder_messages_name(t->saved.id, name, file), path));
-        r->progress.mailbox++;
-        survey(r, t);
+        survey_later(r, &flight, t);
     }
+    flight_finish(&flight);
     progress_end(&r->progress);
     qsort(r->targets, r->targets_count, sizeof *r->targets, by_turn);
 }
@@ -302,21 +358,45 @@ static int64_t expected_ms(const struct target *t) {
     return t->done ? 0 : STORE_PER_READ * t->saved.read_ms + MAILBOX_MS;
 }
 
+static void on_shown_for_storing(void *showing, const mr_error *unused) {
+    struct showing *s = showing;
+    struct restore *r = s->restore;
+    struct target *t = s->target;
+    int64_t own_ms = expected_ms(t);
+    bool is_usable = s->live && s->live->partitions_count == t->saved.partitions_count &&
+                     has_all_counts(s->live) && now_ms() - s->asked_ms < SHOWN_MS_MAX;
+    bool has_timed_out = s->error.code == MR_ETIMEOUT;
+    if (has_timed_out || (!t->done && !overlaps(t)))
+        await_storing(r, 0);
+    if (has_timed_out)
+        note_error(r, t, &s->error);
+    if (!is_usable || r->folder.error.code) {
+        mr_info_free(s->live);
+        s->live = NULL;
+    }
+    if (r->folder.error.code)
+        return;
+    r->progress.mailbox++;
+    if (!t->done && t->saved.is_stream)
+        restore_stream(r, t);
+    else if (!t->done)
+        mailbox_begin(r, t, s->live);
+    r->rest_ms -= own_ms;
+}
+
 static void store_all(struct restore *r) {
-    int64_t rest_ms = ENDING_MS;
+    struct flight flight = {r->cli->client, .most = STORING_MAX};
+    r->rest_ms = ENDING_MS;
     r->progress = (struct progress){"stored", r->progress.kind, .mailboxes = r->targets_count};
     for (size_t i = 0; i < r->targets_count; i++)
-        rest_ms += expected_ms(&r->targets[i]);
+        r->rest_ms += expected_ms(&r->targets[i]);
     for (size_t i = 0; i < r->targets_count && !r->folder.error.code; i++) {
         struct target *t = &r->targets[i];
-        r->progress.mailbox++;
-        int64_t own_ms = expected_ms(t);
-        if (!t->done && t->saved.is_stream)
-            restore_stream(r, t);
-        else if (!t->done)
-            restore_mailbox(r, t, rest_ms);
-        rest_ms -= own_ms;
+        const struct showing s = {.restore = r, .target = t, .is_needed = !t->done && overlaps(t)};
+        flight_add(&flight, show_ahead, on_shown_for_storing, &s, sizeof s);
     }
+    flight_finish(&flight);
+    await_storing(r, 0);
     progress_end(&r->progress);
     for (size_t i = 0; i < r->targets_count && !r->folder.error.code; i++)
         check_losses(r, &r->targets[i]);
@@ -324,6 +404,7 @@ static void store_all(struct restore *r) {
 
 static int create_again(struct restore *r, json_t *gone) {
     struct definitions_result result = {0};
+    struct flight flight = {r->cli->client};
     int code = restore_definitions(r, gone, &result);
     definitions_result_free(&result);
     for (size_t i = 0; i < r->targets_count; i++) {
@@ -332,8 +413,9 @@ static int create_again(struct restore *r, json_t *gone) {
             continue;
         t->done = false;
         if (!t->saved.partitions)
-            survey(r, t);
+            survey_later(r, &flight, t);
     }
+    flight_finish(&flight);
     return code;
 }
 

@@ -19,6 +19,15 @@ struct target { /* a mailbox with messages in the backup */
     uint64_t lost_before;
 };
 
+enum { STORING_MAX = 64 };
+
+struct storing { /* a mailbox whose last receipt may still be missing */
+    struct target *target;
+    struct missing missing;
+    bool stores;
+    mr_error error;
+};
+
 struct restore {
     struct cli *cli;
     struct folder folder; /* has the error that ends the restore */
@@ -35,10 +44,12 @@ struct restore {
     struct restore_guard guard;
     struct target *targets;
     size_t targets_count;
-    size_t room; /* for parsed lines, in bytes */
+    size_t room;                         /* for parsed lines, in bytes */
+    struct storing storing[STORING_MAX]; /* a ring */
+    size_t begun, ended;                 /* count its entries */
+    int64_t rest_ms;                     /* that the restore may still take */
     unsigned round;
     bool repeats;            /* another round is needed */
-    struct missing missing;  /* of the current target */
     uint64_t skipped;        /* damaged lines */
     json_t *intact, *failed; /* names of mailboxes */
     int code;                /* of the latest that has failed */

@@ -13,6 +13,7 @@
 #include "client/lib/admin/admin.h"
 #include "client/lib/publish/publish.h"
 #include "client/lib/session/session.h"
+#include "client/lib/tools/tools.h"
 #include "model/settings/settings.h"
 #include "proto/batch_parts.h"
 
@@ -34,7 +35,7 @@ struct placing { /* see mr_restore_place */
     struct batch_part part; /* not in `parts` yet */
 };
 
-struct sent { /* the batch in flight */
+struct sent {              /* the batch in flight */
     struct waiter *waiter; /* NULL: there is none */
     usec_t deadline;
     uint64_t count;
@@ -64,20 +65,11 @@ struct mr_restore {
     uint64_t numbers[]; /* of the last message of each partition */
 };
 
-int mr_restore_open(mr_client *c, const char *mailbox, const uint8_t backup[MR_BACKUP_ID_BYTES],
-                    int64_t timeout_ms, mr_restore **restore, mr_error *error) {
+mr_restore *internal_restore_open(mr_client *c, const char *mailbox, const mr_mailbox_info *info,
+                                  const uint8_t backup[MR_BACKUP_ID_BYTES], int64_t timeout_ms) {
     _Static_assert(MR_BACKUP_ID_BYTES == sizeof(struct producer_id), "a backup is a producer");
-    const mr_mailbox_info *info;
-    if (argument_check(restore, "restore", error) != MR_OK)
-        return MR_EINVALID;
-    *restore = NULL;
-    int code = argument_check(backup, "backup", error);
-    if (code == MR_OK)
-        code = mr_mailbox_show(c, mailbox, timeout_ms, &info, error);
-    if (code != MR_OK)
-        return code;
     uint32_t count = info->partitions_count ? (uint32_t)info->partitions_count : 1;
-    mr_restore *r = *restore = xcalloc(1, sizeof *r + count * sizeof *r->numbers);
+    mr_restore *r = xcalloc(1, sizeof *r + count * sizeof *r->numbers);
     r->client = c;
     r->timeout_ms = timeout_ms;
     r->takes_replays = info_response(info)->cluster_level >= GATE_SINGLE_MESSAGES;
@@ -90,6 +82,21 @@ int mr_restore_open(mr_client *c, const char *mailbox, const uint8_t backup[MR_B
         .bytes_max = s->retain_bytes ? s->retain_bytes / RETENTION_PARTS + PLACED_BYTES_MIN : 0,
         .span_ms_max = s->retain_ms / RETENTION_PARTS,
         .part.unverified = true};
+    return r;
+}
+
+int mr_restore_open(mr_client *c, const char *mailbox, const uint8_t backup[MR_BACKUP_ID_BYTES],
+                    int64_t timeout_ms, mr_restore **restore, mr_error *error) {
+    const mr_mailbox_info *info;
+    if (argument_check(restore, "restore", error) != MR_OK)
+        return MR_EINVALID;
+    *restore = NULL;
+    int code = argument_check(backup, "backup", error);
+    if (code == MR_OK)
+        code = mr_mailbox_show(c, mailbox, timeout_ms, &info, error);
+    if (code != MR_OK)
+        return code;
+    *restore = internal_restore_open(c, mailbox, info, backup, timeout_ms);
     mr_info_free(info);
     return MR_OK;
 }
@@ -285,6 +292,11 @@ int mr_restore_continue(mr_restore *r, uint32_t partition, uint64_t *stored, mr_
     r->sent.is_probe = true;
     *stored = *number = await_sent(r).offset;
     return result(r, error);
+}
+
+int internal_restore_send(mr_restore *r) {
+    send_batch(r);
+    return r->failure.code;
 }
 
 int mr_restore_close(mr_restore *r, uint64_t *known, mr_error *error) {

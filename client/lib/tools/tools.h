@@ -18,4 +18,10 @@
 bool replay_is_incomplete(mr_client *client, const char *mailbox, int from, uint64_t value,
                           int64_t timeout_ms, char text[MR_ERROR_TEXT_BYTES]);
 
+/* As mr_restore_open, for a caller that has the result of mr_mailbox_show. */
+mr_restore *internal_restore_open(mr_client *client, const char *mailbox, const mr_mailbox_info *info,
+                                  const uint8_t backup[MR_BACKUP_ID_BYTES], int64_t timeout_ms);
+/* Sends the added messages. Returns the first error so far; mr_restore_close waits for the last receipt. */
+int internal_restore_send(mr_restore *restore);
+
 #endif

@@ -187,7 +187,7 @@ class OneNode(harness.Case):
     def test_a_mailbox_outlasts_a_suspended_restore(self):
         self.define('{q: , z: }')
         saved = publish(self.cluster, 'q', 3)
-        publish(self.cluster, 'z', 1)
+        publish(self.cluster, 'z', 135, padding='.' * 1000000)  # too much to keep in memory, so it is read twice
         self.back_up_and_delete('q', 'z')
         self.cluster.cli('policy set brief q --expires 3s')
         self.addCleanup(self.cluster.cli, 'policy delete brief')
@@ -199,12 +199,14 @@ class OneNode(harness.Case):
             file.unlink()
             os.mkfifo(file)
             pipe.write(whole.read_text())
-        with file.open('w') as pipe:  # q has its messages now
+        with file.open('w') as pipe:
+            harness.until(lambda: waiting(self.cluster, 'q') == saved)
             restore.send_signal(signal.SIGSTOP)
+            harness.until(lambda: self.cluster.cli('mailbox show q', check=False).returncode)
+            restore.send_signal(signal.SIGCONT)
             pipe.write(whole.read_text())
-        harness.until(lambda: self.cluster.cli('mailbox show q', check=False).returncode)
-        restore.send_signal(signal.SIGCONT)
         self.assertEqual(restore.wait(harness.PATIENCE), 0)
+        self.assertEqual(self.cluster.json('mailbox show z')['partitions'][0]['subscriptions'][0]['ready'], 135)
         self.assertEqual(waiting(self.cluster, 'q'), saved)
 
     def test_damaged_lines_are_skipped_and_can_follow_later(self):
