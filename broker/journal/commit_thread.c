@@ -32,8 +32,7 @@ struct commit_thread {
     usec_t free_at; /* used by the thread only: the time of the next step of freeing */
     struct job_unsynced unsynced; /* used by the thread that may write; late turns wait here until sync_at */
     usec_t sync_at;
-    usec_t batch_due; /* these three are used by the thread only: see expect_batch */
-    bool has_awaited_batch;
+    usec_t batch_wait, batch_due; /* these three are used by the thread only: see expect_batch */
     struct gamble sharing;
     pthread_t thread;
     pthread_mutex_t mutex;
@@ -96,17 +95,22 @@ static usec_t next_sync(const struct commit_thread *t) {
 }
 
 /* After a sync of messages, their acks and their publishers' next messages arrive almost together. If the acks
- * began a sync at once, those messages would wait for two syncs. So on a slow disk, the acks wait for at most as
- * long as the sync took. */
-static void expect_batch(struct commit_thread *t, enum urgency synced, usec_t began) {
-    usec_t ended = monotonic_us(), took = ended - began;
-    if (t->has_awaited_batch && synced == URGENCY_BATCH)
+ * began a sync at once, those messages would wait for two syncs. So on a slow disk, the acks wait for them.
+ * The wait outlasts one sync, because another replica may be that far behind. With a shorter one, the replicas
+ * would take turns at being late. */
+static void expect_batch(struct commit_thread *t, enum urgency synced, usec_t took) {
+    if (t->batch_due && synced == URGENCY_BATCH)
         gamble_won(&t->sharing);
-    else if (t->has_awaited_batch)
+    else if (t->batch_due)
         gamble_lost(&t->sharing);
-    t->has_awaited_batch = false;
     bool waits = synced == URGENCY_BATCH && took >= COMMIT_SLOW_SYNC_US && gamble_try(&t->sharing);
-    t->batch_due = waits ? ended + MIN(took, COMMIT_BATCH_WAIT_US_MAX) : 0;
+    t->batch_wait = waits ? MIN(took + took / 2, JOURNAL_LATE_SYNC_US) : 0;
+    t->batch_due = 0;
+}
+
+static void begin_batch_wait(struct commit_thread *t) {
+    if (t->unsynced.urgency == URGENCY_SHARED && t->batch_wait && !t->batch_due)
+        t->batch_due = monotonic_us() + t->batch_wait;
 }
 
 static usec_t next_free_step(const struct commit_thread *t) {
@@ -192,7 +196,7 @@ static bool do_slow_work(struct commit_thread *t) {
     hand_writing_over(t);
     job_sync_turns(&written);
     if (syncs)
-        expect_batch(t, urgency, began);
+        expect_batch(t, urgency, monotonic_us() - began);
     if (t->ready.first) /* only one, so that turns do not wait for all of them */
         job_run_chore(dequeue(&t->ready));
     if (monotonic_us() >= next_free_step(t))
@@ -218,16 +222,17 @@ static void *commit_main(void *arg) {
         if (idle && t->stop)
             break;
         if (idle && monotonic_us() < next_free_step(t)) {
-            t->has_awaited_batch |= t->unsynced.urgency == URGENCY_SHARED;
             wait_for_work(t, MIN(next_sync(t), next_free_step(t)));
             continue;
         }
         pthread_mutex_unlock(&t->mutex);
         plan_sync(t);
         job_write_turns(turns, &t->unsynced);
+        begin_batch_wait(t);
         bool has_synced = do_slow_work(t);
         pthread_mutex_lock(&t->mutex);
         take_writing_back(t);
+        begin_batch_wait(t); /* the stand-in may have written acks */
         /* A publisher that has just got its receipt is about to send again. If late turns began their sync
          * at once, each of its messages would wait for two syncs. */
         if (has_synced)

@@ -18,7 +18,6 @@ struct commit_thread;
 enum {
     COMMIT_FREE_PAUSE_FACTOR = 8, /* the pause after a step of freeing, as a multiple of the step's time */
     COMMIT_SLOW_SYNC_US = 1000,   /* see expect_batch */
-    COMMIT_BATCH_WAIT_US_MAX = 5000,
     COMMIT_FREE_PAUSE_US_MAX = 20000,
     COMMIT_SPACE_PAUSE_US = 100000 /* between two checks for space on a full disk */
 };

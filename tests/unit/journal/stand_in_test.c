@@ -284,11 +284,11 @@ static void add_ack(void) {
 Test(stand_in, an_ack_waits_for_a_batch_after_a_slow_sync_but_not_for_ever) {
     begin_in_a_sync();
     add_ack();
-    usleep(COMMIT_BATCH_WAIT_US_MAX); /* the sync is slow */
+    usleep(JOURNAL_LATE_SYNC_US); /* the sync is slow */
     usec_t released_at = monotonic_us();
     LOCKED(t.released = 1);
     AWAIT(t.held == 2);
-    cr_expect_geq(monotonic_us() - released_at, COMMIT_BATCH_WAIT_US_MAX);
+    cr_expect_geq(monotonic_us() - released_at, JOURNAL_LATE_SYNC_US);
     LOCKED(t.released = 2);
     AWAIT(t.completed == t.entries);
     journal_close(t.journal);
