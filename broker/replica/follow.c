@@ -183,9 +183,10 @@ static void accept(struct replica *r, const struct replica_append *m, bool due, 
     if (m->sent_at > r->last_sent_at)
         r->last_sent_at = m->sent_at;
     r->standby_match = m->standby_match;
-    r->reply_pending = true;
-    if (m->prev_index > r->reported) /* the leader knows this much already */
+    /* The leader needs no reply about earlier entries, unless an append of them still waits for one. */
+    if (!r->reply_pending && m->prev_index > r->reported)
         r->reported = m->prev_index;
+    r->reply_pending = true;
     damage_on_append(r, m);
     uint64_t known = MUTATED(commit_unverified) ? r->log.last_index : r->verified;
     uint64_t commit = m->commit < known ? m->commit : known;

@@ -487,12 +487,17 @@ void resend(struct harness *h, member_t id, uint64_t index) {
     carry_out(h, n, &fx);
 }
 
-void sync_node(struct harness *h, member_t id) {
+void sync_node_until(struct harness *h, member_t id, uint64_t mark) {
     struct node *n = node_of(h, id);
     struct replica_effects fx = {0};
     n->synced = n->count;
-    replica_stored(n->r, replica_mark(n->r), true, h->now, &fx);
+    replica_stored(n->r, mark, true, h->now, &fx);
     carry_out(h, n, &fx);
+}
+
+void sync_node(struct harness *h, member_t id) {
+    struct node *n = node_of(h, id);
+    sync_node_until(h, id, replica_mark(n->r));
     if (n->own_checkpoint) {
         replica_checkpointed(n->r, n->own_checkpoint);
         n->own_checkpoint = 0;

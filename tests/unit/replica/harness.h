@@ -148,6 +148,7 @@ void tick(struct harness *h, member_t id);
 void fail_read(struct harness *h, member_t id, uint64_t index); /* reading this entry fails */
 void resend(struct harness *h, member_t id, uint64_t index);
 void sync_node(struct harness *h, member_t id);
+void sync_node_until(struct harness *h, member_t id, uint64_t mark); /* reports only that much as synced */
 void read_node(struct harness *h, member_t id); /* answers the oldest FETCH, else SNAPSHOT */
 /* Writes the replica's own checkpoint at the applied index. */
 void checkpoint(struct harness *h, member_t id);

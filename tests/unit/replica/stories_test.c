@@ -50,6 +50,22 @@ STORY(replica, two_of_three_replicas_are_enough_to_commit, three()) {
     cr_assert_eq(h->committed, 3);
 }
 
+STORY(replica, a_later_append_does_not_delay_the_reply_to_an_earlier_one, three()) {
+    isolate(h, 3, true);
+    node_of(h, 2)->manual_sync = true;
+    propose(h, 1, "a");
+    run_until_idle(h);
+    uint64_t mark_of_a = replica_mark(node_of(h, 2)->r);
+    propose(h, 1, "b");
+    run_until_idle(h);
+    sync_node_until(h, 2, mark_of_a);
+    run_until_idle(h);
+    cr_assert_eq(commit_of(h, 1), 2);
+    sync_node(h, 2);
+    run_until_idle(h);
+    cr_assert_eq(commit_of(h, 1), 3);
+}
+
 STORY(replica, nothing_of_an_epoch_is_sent_before_its_record_is_synced, harness_new(3, &synced)) {
     struct replica_record record = {.version = 1, .epoch = 1, .leader = 1, .current = SET(1, 2, 3)};
     node_of(h, 1)->manual_sync = true;
