@@ -186,6 +186,11 @@ class MailroomWithSlowSyncs(Mailroom):
         self.cluster.start()
 
 
+class MailroomOnNetworkDisk(MailroomWithSlowSyncs):
+    """Only its syncs are those of such a disk."""
+    DELAY_MS = 2
+
+
 class RabbitMQ(Broker):
     durability = 'quorum queue: synced to the disks of a majority; stream: written by a majority, not synced'
 

@@ -89,6 +89,8 @@ LOADS = [
 # The same for the part "library". Requests in NATS need no JetStream.
 CALLS = [
     Load('one publisher, waits for each receipt', f'callers=1 {PUBLISH}', dict(native='', nats='')),
+    *(Load(f'{n} threads, each waits for its receipt', f'callers={n} {PUBLISH}', dict(native='', nats=''))
+      for n in (4, 16)),
     Load('connect, publish, close', f'callers=1 {CONNECT}', dict(native='', nats='')),
     Load('publish, 256 B', '', dict(native='window=20000', nats='window=1000'),
          dict(nats={'batches': nats_batches(20_000)})),

@@ -50,7 +50,7 @@ def by_window(runs: report.Runs, terms: report.Terms) -> str:
 
 def library(runs: report.Runs, terms: report.Terms) -> str:
     """The only peer is NATS. Bulk publishing is in the table of loads."""
-    rows = peer_rows(runs, terms, report.LIBRARY, lambda title: not title.startswith('publish, '))
+    rows = peer_rows(runs, terms, report.LIBRARY, lambda title: not title.startswith(('publish, ', '4 threads')))
     return peer_table([title, '', *cells] for title, _, *cells in rows)
 
 
