@@ -14,7 +14,7 @@
 #include "model/removal.h"
 #include "model/status/states.h"
 
-#define PARSED_BYTES_MAX (128 * MIB) /* files beyond this are parsed again to be stored */
+#define PARSED_BYTES_MAX (64 * MIB) /* files beyond this are parsed again to be stored */
 
 enum {
     STORE_PER_READ = 3, /* storing a file takes about so many times as long as reading it */
