@@ -234,7 +234,9 @@ bool folder_checksum(struct folder *f, const char *name, uint32_t *crc) {
 struct syncing {
     struct folder *folder;
     DIR *dir;
-    pthread_mutex_t lock; /* guards both */
+    pthread_mutex_t lock; /* guards all */
+    bool lacks_files;     /* the threads together had too many open files */
+    bool is_repeated;     /* for that reason, by one thread */
 };
 
 static void *sync_entries(void *syncing) {
@@ -249,7 +251,9 @@ static void *sync_entries(void *syncing) {
         if (fd >= 0)
             close(fd);
         pthread_mutex_lock(&s->lock);
-        if (error)
+        if ((error == EMFILE || error == ENFILE) && !s->is_repeated)
+            s->lacks_files = true;
+        else if (error)
             fail_at(s->folder, path, error);
     }
     pthread_mutex_unlock(&s->lock);
@@ -270,6 +274,11 @@ static bool data_sync(struct folder *f) {
     sync_entries(&s);
     for (size_t i = 0; i < count; i++)
         pthread_join(threads[i], NULL);
+    if (s.lacks_files) {
+        s.is_repeated = true;
+        rewinddir(s.dir);
+        sync_entries(&s);
+    }
     closedir(s.dir);
     return !f->error.code;
 }

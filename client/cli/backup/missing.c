@@ -326,7 +326,14 @@ bool missing_store(struct missing *m, const struct record *line) {
     return !mr_restore_add(to, line->partition, &line->message, line->settled, names, NULL);
 }
 
+static void forget_held(struct missing *m) {
+    for (uint32_t i = 0; i < m->saved->partitions_count; i++) {
+        HASH_FREE_ALL(m->partitions[i].held, free);
+    }
+}
+
 bool missing_send(struct missing *m) {
+    forget_held(m);
     return m->live && internal_restore_send(m->in_order) == MR_OK &&
            internal_restore_send(m->compared) == MR_OK;
 }
@@ -338,8 +345,6 @@ void missing_close(struct missing *m, mr_error *error) {
         mr_restore_close(m->in_order, NULL, error->code ? NULL : error);
     if (m->compared)
         mr_restore_close(m->compared, NULL, error->code ? NULL : error);
-    for (uint32_t i = 0; i < m->saved->partitions_count; i++) {
-        HASH_FREE_ALL(m->partitions[i].held, free);
-    }
+    forget_held(m);
     free(m->partitions);
 }

@@ -196,7 +196,8 @@ static void mailbox_begin(struct restore *r, struct target *t, const mr_mailbox_
     if (s->stores && !r->dry_run)
         missing_read(m, store_line, r, error);
     r->begun++;
-    bool may_go_on = missing_send(m) && !error->code && overlaps(t);
+    /* The last batch stays in memory until its receipt, so a large one is awaited. */
+    bool may_go_on = missing_send(m) && !error->code && overlaps(t) && !t->saved.has_long_line;
     await_storing(r, may_go_on ? STORING_MAX - 1 : 0);
 }
 

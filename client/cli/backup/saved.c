@@ -9,7 +9,7 @@
 #include "base/xalloc.h"
 #include "client/cli/backup/parsed.h"
 
-enum { DAMAGES_PRINTED_MAX = 100 };
+enum { DAMAGES_PRINTED_MAX = 100, LONG_LINE_BYTES = 64 << 10 };
 
 struct pass {
     struct saved *saved;
@@ -126,6 +126,8 @@ void saved_survey(struct saved *s, size_t *room, struct progress *progress) {
     s->partitions = xcalloc(s->partitions_count, sizeof *s->partitions);
     for (const struct record *line; (line = pass_next(p, limit));) {
         count_line(s, line);
+        s->has_long_line |= p->reader.input.size > LONG_LINE_BYTES;
+        fits = fits && !s->has_long_line;
         if (fits)
             parsed_add(&s->parsed, line);
         fits = fits && s->parsed.size <= *room;
@@ -138,6 +140,10 @@ void saved_survey(struct saved *s, size_t *room, struct progress *progress) {
     if (!s->damage && s->lines != s->messages)
         note_damage(p, MR_EINVALID, "damaged: it has not as many messages as the index says");
     pass_close(p);
+    if (s->parsed.size) {
+        s->parsed.data = xrealloc(s->parsed.data, s->parsed.size);
+        s->parsed.capacity = s->parsed.size;
+    }
     *room -= s->parsed.size;
     s->read_ms = now_ms() - began;
 }

@@ -28,14 +28,16 @@ struct saved {
     int damage;          /* the code of the latest; 0: none */
     int64_t ttl_ms;      /* the shortest that a message has; 0: none */
     size_t settled_most; /* the most subscriptions that have settled one message */
+    bool has_long_line;
     int64_t read_ms;
-    struct encoder parsed; /* all lines (parsed.h); empty if they did not fit */
+    struct encoder parsed; /* all lines (parsed.h); empty if they were not kept */
 };
 
 /* False: stop reading. */
 typedef bool (*saved_visit)(void *ctx, const struct record *line);
 
-/* Prints each damage. Keeps the lines in memory if they fit into *room bytes, and subtracts their size. */
+/* Prints each damage. Keeps the lines in memory if none is long and they fit into *room bytes, and subtracts
+ * their size. */
 void saved_survey(struct saved *s, size_t *room, struct progress *progress);
 /* Visits the lines that the survey has counted. False: not all of them. */
 bool saved_read(struct saved *s, saved_visit visit, void *ctx);

@@ -4,11 +4,16 @@
 import json
 import re
 import shutil
+import sys
 
 import harness
 from backed_up import publish, waiting
 
 SMALL = [f'small{i:03}' for i in range(140)]  # more than a backup reads one by one
+MIB = 1 << 20
+PEAK = '''import resource, subprocess, sys
+subprocess.run(sys.argv[1:], check=True)
+print(resource.getrusage(resource.RUSAGE_CHILDREN).ru_maxrss)'''
 
 
 def contents(cluster, mailbox):
@@ -60,15 +65,42 @@ class Many(harness.Case):
         self.assertEqual(json.loads(result.stdout)['restored'], self.summary['messages'] - 14)
         self.assertEqual(waiting(new, SMALL[-1]), ['1', '2', '3'])
 
-    def test_a_restore_opens_each_file_once(self):
+    def need_strace(self):
         if not shutil.which('strace') or harness.run(['strace', 'true'], check=False).returncode:
             self.skipTest('strace is not installed, or not permitted')
+
+    def test_a_backup_with_few_descriptors_syncs_every_file(self):
+        self.need_strace()
+        folder, trace = self.cluster.folder / self.name, self.cluster.folder / 'syncs'
+        slow_disk = ['strace', '-fy', '-e', 'trace=fsync', '-e', 'inject=fsync:delay_enter=20000', '-o', trace]
+        self.cluster.cli('backup', folder, prefix=[*slow_disk, 'prlimit', '--nofile=32'],
+                         env={'ASAN_OPTIONS': 'detect_leaks=0'})
+        synced = set(re.findall(r'\d+-(\w+)\.jsonl', trace.read_text()))
+        self.assertLessEqual({'paged', 'odd', 'split', 'wide', *SMALL}, synced)
+
+    def test_a_restore_opens_each_file_of_small_messages_once(self):
+        self.need_strace()
         new = self.start()
         trace = new.folder / 'trace'
         new.cli('restore', self.folder, prefix=['strace', '-e', 'trace=openat', '-o', trace],
                 env={'ASAN_OPTIONS': 'detect_leaks=0'})
         opened = re.findall(r'\d+-(\w+)\.jsonl', trace.read_text())
-        self.assertEqual(sorted(opened), sorted(['paged', 'odd', 'split', 'wide', *SMALL]))
+        self.assertEqual(sorted(opened), sorted(['paged', 'paged', 'odd', 'split', 'wide', *SMALL]))
+
+
+class Large(harness.Case):
+    def test_a_restore_holds_one_large_message_at_a_time(self):
+        old, names = self.start(), SMALL[:32]
+        old.cli('definitions apply -', input=json.dumps({'mailboxes': {name: {} for name in names}}))
+        for name in names:
+            old.cli('publish --lines', name, input='.' * MIB)
+        old.cli('backup', old.folder / 'backup')
+
+        def peak(*words):
+            result = self.start().cli('restore', old.folder / 'backup', *words, prefix=[sys.executable, '-c', PEAK],
+                                      env={'ASAN_OPTIONS': 'quarantine_size_mb=0'})
+            return int(result.stdout.split()[-1]) * 1024
+        self.assertLess(peak(), peak('--mailbox', names[0]) + 16 * MIB)
 
 
 if __name__ == '__main__':
