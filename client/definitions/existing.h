@@ -16,7 +16,7 @@ struct existing { /* starts as 0 */
     bool by_name;
     struct cluster_view view;
     json_t *fetched; /* the parts of a->exchanges that this pass has, as a set; the document owns it */
-    json_t *totals; /* vhosts.c: by prefix and limit, with what the document adds; the document owns it */
+    json_t *totals;  /* vhosts.c: by prefix and limit, with what the document adds; the document owns it */
 };
 
 void existing_begin(struct apply *a);

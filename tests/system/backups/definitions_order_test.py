@@ -41,6 +41,7 @@ class Order(harness.Case):
         result = self.apply(document, user=user, check=False)
         self.assertNotEqual(result.returncode, 0)
         self.assertRegex(result.stderr, r'^mailroom definitions apply: mailbox foreign1: .*foreign1.*\n.*stopped.*\n$')
+        self.assertIn('the listed changes stay, and some may come after the failed entry', result.stderr)
         made = {name: entry for name, entry in self.exported('mailboxes').items() if name in names}
         self.assertLessEqual(set(names[:300]), set(made))
         self.assertLess(len(made), 300 + 256)
