@@ -92,8 +92,9 @@ struct encoder;
 size_t proxy_trace(mr_client *client, const char *exchange, const char *key, const mr_publication *message,
                    struct encoder *targets);
 
-/* True: the gateway has accepted a declaration with this digest, and the client's lease proves that no change of
- * the exchange has been confirmed since. Otherwise send the declaration, and if it succeeds, pass *version on. */
+/* True: the gateway has accepted a declaration with this digest, and the client's lease proves that no change
+ * of the exchange has been confirmed since. Otherwise send the declaration, and if it succeeds, pass *version
+ * on. */
 bool proxy_recall_declaration(mr_client *client, const char *exchange, uint64_t digest, uint64_t *version);
 void proxy_remember_declaration(mr_client *client, const char *exchange, uint64_t digest, uint64_t version);
 
