@@ -4,6 +4,9 @@
 #include <unistd.h>
 
 #include "client/cli/cli.h"
+#include "client/lib/tools/tools.h"
+
+static volatile sig_atomic_t interrupted;
 
 struct options {
     const char *from, *to;
@@ -50,6 +53,18 @@ static void note_stayed(void *options, uint64_t messages, const mr_error *why) {
     json_add_stayed(&o->stayed, messages, why);
 }
 
+static void on_interrupt(int number) {
+    interrupted = number;
+}
+
+/* The first Ctrl-C lets the step under way finish, so that it leaves no duplicates. */
+static void catch_interrupt(void) {
+    const struct sigaction action = {.sa_handler = on_interrupt,
+                                     .sa_flags = (int)(SA_RESETHAND | SA_RESTART)};
+    if (signal(SIGINT, SIG_IGN) != SIG_IGN)
+        sigaction(SIGINT, &action, NULL);
+}
+
 /* trusted: NULL without --unverified. */
 static int move(struct cli *cli, struct options *o, const mr_origin_list *trusted) {
     const char *names[MR_ORIGINS_MAX];
@@ -64,8 +79,10 @@ static int move(struct cli *cli, struct options *o, const mr_origin_list *truste
                               .ctx = o};
     for (size_t i = 0; trusted && i < trusted->count; i++)
         names[how.origins_count++] = trusted->origins[i]->mailbox;
-    if (!trusted || (!o->dry_run && agreed(trusted)))
-        mr_mailbox_redrive_with(cli->client, o->from, &how, MR_TIMEOUT_DEFAULT, &moved, &error);
+    if (!trusted || (!o->dry_run && agreed(trusted))) {
+        catch_interrupt();
+        internal_redrive(cli->client, o->from, &how, &interrupted, MR_TIMEOUT_DEFAULT, &moved, &error);
+    }
     if (error.code && !o->stayed)
         print_line(stderr, "mailroom mailbox redrive: %s", error.text);
     if (cli->json)
@@ -106,6 +123,8 @@ static int run(struct cli *cli, char **argv) {
     mr_info_free(origins);
     json_decref(o.stayed);
     declared_names_free(&o.names);
+    if (interrupted && cli_flush(code) != EXIT_DONE)
+        raise(interrupted); /* so that a calling shell stops too */
     return code;
 }
 

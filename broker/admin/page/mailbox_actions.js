@@ -24,11 +24,13 @@ async function trustedOrigins(path) {
     return origins.map(o => o.mailbox);
 }
 
+const stayedText = ({ messages, error }) => `${messages} stayed; ${error.text}.`;
+
 // Says how many messages have moved before a failure, and why the others have stayed.
 function partlyMoved(error) {
     if (error.value?.moved === undefined)
         throw error;
-    const causes = error.value.stayed?.map(({ messages, error: { text } }) => `${messages} stayed; ${text}.`) ?? [error.message];
+    const causes = error.value.stayed?.map(stayedText) ?? [error.message];
     throw new Error([`Moved ${plural(error.value.moved, 'message')}.`, ...causes].join(' '));
 }
 
@@ -36,10 +38,10 @@ async function redrive(path, vhost, fields) {
     const to = fields.to.trim();
     if (to && !window.confirm(`Move the messages to ${to}, wherever they died? They lose their origins, and every subscription there gets them.`))
         return '';
-    const { moved } = await post(`${path}/redrive`, { to: to || undefined, count: Number(fields.most) || undefined,
+    const { moved, stayed = [] } = await post(`${path}/redrive`, { to: to || undefined, count: Number(fields.most) || undefined,
         vhost: vhost === '/' || to.startsWith('vh.') ? undefined : vhost,
         trust: fields.unverified && !to ? await trustedOrigins(path) : undefined }).catch(partlyMoved);
-    return `Moved ${plural(moved, 'message')}.`;
+    return [`Moved ${plural(moved, 'message')}.`, ...stayed.map(stayedText)].join(' ');
 }
 
 // The question has the current count, and a queue that was called empty is deleted only while it is.

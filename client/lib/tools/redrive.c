@@ -11,6 +11,7 @@
  * broker has written them, or if the caller trusts that target. RabbitMQ's header x-death is never written by
  * a broker of this cluster.
  */
+#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -23,8 +24,12 @@
 #include "client/lib/publish/publish.h"
 #include "client/lib/tools/origins.h"
 #include "client/lib/tools/redrive_guard.h"
+#include "client/lib/tools/tools.h"
+#include "model/status/states.h"
 
 enum { REDRIVE_STEP = 4096, REDRIVE_STEP_BYTES = 8 << 20, HELD_MAX = 100000, CAUSES_MAX = 1000 };
+/* The messages of a lost consumer return after 1 s. Until then, it cannot be told from a live one. */
+enum { RETURN_WAIT_MS = 2000, RETURN_POLL_MS = 20, RECOUNTS_MAX = 64 };
 
 enum cause_kind {
     CAUSE_NO_ORIGIN,
@@ -59,9 +64,21 @@ struct letter {
     usec_t deadline;
 };
 
+enum { COPIED_MAX = 2 * REDRIVE_STEP };
+struct copied { /* with the time, because a log that has lost its end uses offsets again */
+    uint64_t partition, offset;
+    int64_t stored_at;
+};
+
+struct rest { /* the messages that were there at the start, and have not been handled */
+    uint64_t movable, with_others, delayed;
+};
+
 struct redrive {
     mr_client *client;
     mr_consumer *consumer;
+    const char *from;
+    const volatile sig_atomic_t *interrupted;
     mr_redrive_options options;
     int64_t timeout_ms;
     struct origin_finder finder;
@@ -77,7 +94,10 @@ struct redrive {
     size_t held_count, held_capacity;
     struct cause *causes;
     size_t causes_count, causes_capacity;
-    size_t largest; /* message, in bytes */
+    size_t largest;        /* message, in bytes */
+    uint64_t *published;   /* at the start, for each partition; 0: not known yet, otherwise one more */
+    struct rest rest;      /* at the last count */
+    struct copied *copied; /* a ring of the messages that have moved last */
     uint64_t moved;
     mr_error error; /* ends the whole redrive */
 };
@@ -178,6 +198,19 @@ static void report_causes(struct redrive *r) {
 
 /* ---- publishing ---- */
 
+static struct copied copied_of(const mr_message *m) {
+    return (struct copied){mr_message_partition(m), mr_message_offset(m), mr_message_time_us(m)};
+}
+
+/* A message comes again if its lease has ended before the ack. */
+static bool is_copied(const struct redrive *r, const mr_message *m) {
+    const struct copied c = copied_of(m);
+    for (size_t i = delivered_returns(m) ? MIN(r->moved, COPIED_MAX) : 0; i--;)
+        if (r->copied[i].offset == c.offset && memcmp(&r->copied[i], &c, sizeof c) == 0)
+            return true;
+    return false;
+}
+
 static void await_receipts(struct redrive *r) {
     for (; r->awaited < r->sent; r->awaited++) {
         struct letter *l = &r->letters[r->awaited];
@@ -190,6 +223,7 @@ static void await_receipts(struct redrive *r) {
             stay_refused(r, l, &why);
             continue;
         }
+        r->copied[r->moved % COPIED_MAX] = copied_of(l->message);
         mr_ack(l->message);
         mr_message_free(l->message);
         l->message = NULL;
@@ -361,6 +395,11 @@ static void add_letter(struct redrive *r, mr_message *m) {
     xgrow(&r->letters, &r->capacity, r->count + 1, sizeof *r->letters);
     struct letter *l = &r->letters[r->count];
     *l = (struct letter){m, r->delivered++, r->to};
+    if (is_copied(r, m)) {
+        mr_ack(m);
+        mr_message_free(m);
+        return;
+    }
     if (!r->options.to)
         find_origin(r, l);
     if (!l->message)
@@ -376,27 +415,86 @@ static void add_letter(struct redrive *r, mr_message *m) {
 
 /* ---- all messages ---- */
 
+static uint64_t excess(uint64_t a, uint64_t b) {
+    return a > b ? a - b : 0;
+}
+
 static uint64_t handled(const struct redrive *r) {
     return r->moved + r->held_count;
+}
+
+/* A fetch that is repeated after a lost connection may deliver more than the step takes. */
+static bool has_untaken(const struct redrive *r) {
+    client_lock(r->client);
+    size_t bytes = runs_queued_bytes(r->consumer);
+    client_unlock(r->client);
+    return bytes > 0;
+}
+
+/* Returns false if a partition cannot tell yet. */
+static bool count_rest(struct redrive *r, const mr_mailbox_info *m, struct rest *rest) {
+    uint64_t left = 0, leased = 0;
+    if (!r->published)
+        r->published = xcalloc(MAILBOX_PARTITIONS_MAX, sizeof *r->published);
+    for (size_t i = 0; i < MIN(m->partitions_count, MAILBOX_PARTITIONS_MAX); i++) {
+        const struct partition_status *p = internal_partition(m, i);
+        if (p->no_reply || !state_is(p->state, STATE_OK))
+            return false;
+        for (size_t k = 0; k < p->subscriptions_count; k++) {
+            const struct subscription_status *q = p->subscriptions[k];
+            if (strcmp(q->name, "default") != 0)
+                continue;
+            if (state_is(q->wait, STATE_RECOVERING))
+                return false;
+            if (!r->published[i])
+                r->published[i] = q->published + 1;
+            uint64_t old = excess(q->ready + q->leased, excess(q->published + 1, r->published[i]));
+            left += old;
+            leased += MIN(q->leased, old);
+            rest->delayed += q->delayed + p->scheduled;
+        }
+    }
+    rest->with_others = has_untaken(r) ? 0 : excess(leased, r->held_count);
+    rest->movable = excess(left, r->held_count + rest->with_others);
+    return true;
+}
+
+/* Returns how many messages are left to move. Waits if other consumers hold more than at the last count. */
+static uint64_t recount(struct redrive *r) {
+    usec_t deadline = 0, returned_by = clock_now() + RETURN_WAIT_MS * USEC_MS;
+    deadline_of(r->client, r->timeout_ms, &deadline, NULL);
+    for (;; poll(NULL, 0, RETURN_POLL_MS)) {
+        struct cluster_view view = {.client = r->client, .timeout_ms = r->timeout_ms};
+        struct rest rest = {fetch(r, 0)}; /* this count is all that a user without the right to look gets */
+        const struct view_mailbox *shown = r->error.code ? NULL : view_show(&view, r->from, &r->error);
+        bool is_known = shown && (!shown->info || count_rest(r, shown->info, &rest));
+        view_close(&view);
+        if (is_known &&
+            (rest.with_others <= r->rest.with_others || clock_now() >= MIN(returned_by, deadline))) {
+            r->rest = rest;
+            return rest.movable;
+        }
+        if (!r->error.code && clock_now() >= deadline)
+            error_set(&r->error, MR_ETIMEOUT, "timed out: a partition of '%.60s' is not ready", r->from);
+        if (r->error.code)
+            return 0;
+    }
 }
 
 /* Returns how many messages are ready afterwards. */
 static uint64_t move_some(struct redrive *r, uint64_t most) {
     uint64_t step = MIN(r->largest ? REDRIVE_STEP_BYTES / r->largest + 1 : 1, REDRIVE_STEP);
-    uint64_t before = handled(r);
     mr_message *m;
     step = MIN(step, most);
     uint64_t ready = fetch(r, (uint32_t)step);
     redrive_guard_outdate(&r->guard);
-    while (step-- && !r->error.code && mr_consumer_next(r->consumer, 0, &m, NULL) == MR_OK)
+    for (int64_t wait_ms = has_untaken(r) ? RETURN_WAIT_MS : 0; /* their leases may be in doubt */
+         step-- && !r->error.code && mr_consumer_next(r->consumer, wait_ms, &m, NULL) == MR_OK; wait_ms = 0)
         add_letter(r, m);
     while (r->count)
         run_round(r);
     if (!r->error.code) /* with dispatch by key, the next messages wait for these acks */
         mr_consumer_flush(r->consumer, r->timeout_ms, &r->error);
-    if (!r->error.code && handled(r) > before &&
-        !ready) /* messages return if their lease ends before their turn */
-        ready = fetch(r, 0);
     return ready;
 }
 
@@ -412,22 +510,31 @@ static const char *obstacle(const struct redrive *r, bool advances) {
 }
 
 static void move_all(struct redrive *r, uint64_t most) {
-    uint64_t ready = fetch(r, 0), total = ready;
-    bool advances = true;
-    while (!r->error.code && r->moved < most && handled(r) < total && ready) {
-        uint64_t before = handled(r);
+    uint64_t ready = 0, total = 0, recounts = 0, idle_steps = 0;
+    while (!r->error.code && r->moved < most) {
+        uint64_t before = handled(r), delivered = r->delivered;
+        if (!ready || before >= total || idle_steps) {
+            ready = recount(r);
+            if (!ready)
+                break;
+            total = before + ready;
+            recounts++;
+        }
         struct cause *of_all = r->options.to ? cause_find(r, CAUSE_REFUSED, &r->to) : NULL;
         if (of_all) {
             of_all->messages += total - before;
             return;
         }
-        if (obstacle(r, advances))
-            error_set(&r->error, MR_EUNAVAILABLE, "%s", obstacle(r, advances));
+        const char *why = obstacle(r, idle_steps < 2 && recounts <= RECOUNTS_MAX);
+        if (r->interrupted && *r->interrupted)
+            error_set(&r->error, MR_ECANCELLED, "interrupted");
+        else if (why)
+            error_set(&r->error, MR_EUNAVAILABLE, "%s", why);
         else
             ready = move_some(r, MIN(total - before, most - r->moved));
-        advances = handled(r) > before;
+        idle_steps = r->delivered > delivered ? 0 : idle_steps + 1;
     }
-    if (!r->error.code || !total)
+    if (!r->error.code || total <= handled(r))
         return;
     struct cause *rest = cause_add(r, CAUSE_NOT_REACHED);
     rest->messages = total - handled(r);
@@ -447,13 +554,25 @@ static void run(struct redrive *r) {
     r->guard.view = (struct cluster_view){.client = r->client, .timeout_ms = r->timeout_ms};
     r->guard.may_drop = r->options.flags & MR_REDRIVE_ALLOW_DROPS;
     name_copy(r->to.mailbox, r->options.to ? r->options.to : "");
+    r->copied = xcalloc(COPIED_MAX, sizeof *r->copied);
     move_all(r, r->options.most ? r->options.most : UINT64_MAX);
     report_causes(r);
 }
 
-int mr_mailbox_redrive_with(mr_client *client, const char *from, const mr_redrive_options *options,
-                            int64_t timeout_ms, uint64_t *moved, mr_error *error) {
+/* These messages were not ready, so they are no failure. */
+static void report_rest(const struct redrive *r, uint64_t messages, const char *text) {
+    mr_error why;
+    error_set(&why, MR_EBUSY, "%s", text);
+    if (messages && r->options.stayed && !r->error.code && (!r->options.most || r->moved < r->options.most))
+        r->options.stayed(r->options.ctx, messages, &why);
+}
+
+int internal_redrive(mr_client *client, const char *from, const mr_redrive_options *options,
+                     const volatile sig_atomic_t *interrupted, int64_t timeout_ms, uint64_t *moved,
+                     mr_error *error) {
     struct redrive r = {.client = client,
+                        .from = from,
+                        .interrupted = interrupted,
                         .timeout_ms = timeout_ms,
                         .finder = {.client = client, .holder = from, .timeout_ms = timeout_ms}};
     mr_consumer_options passive = {
@@ -463,10 +582,14 @@ int mr_mailbox_redrive_with(mr_client *client, const char *from, const mr_redriv
         run(&r);
         mr_consumer_close(r.consumer, timeout_ms, r.error.code ? NULL : &r.error);
         redrive_guard_settle(&r.guard);
+        report_rest(&r, r.rest.with_others, "another consumer holds them");
+        report_rest(&r, r.rest.delayed, "they are delayed");
     }
     redrive_guard_free(&r.guard);
     free(r.finder.known);
     HASH_FREE_ALL(r.lanes, free);
+    free(r.copied);
+    free(r.published);
     free(r.letters);
     free(r.held);
     free(r.causes);
@@ -475,6 +598,11 @@ int mr_mailbox_redrive_with(mr_client *client, const char *from, const mr_redriv
     if (error)
         *error = r.error;
     return r.error.code;
+}
+
+int mr_mailbox_redrive_with(mr_client *client, const char *from, const mr_redrive_options *options,
+                            int64_t timeout_ms, uint64_t *moved, mr_error *error) {
+    return internal_redrive(client, from, options, NULL, timeout_ms, moved, error);
 }
 
 int mr_mailbox_redrive(mr_client *client, const char *from, const char *to, uint64_t most, int64_t timeout_ms,

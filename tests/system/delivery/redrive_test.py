@@ -179,6 +179,7 @@ class Redrive(harness.Case):
         self.cluster.cli(f'vhost update {self.name} --max-messages none')
         process.send_signal(signal.SIGCONT)
         self.assertEqual(json.loads(process.communicate(timeout=harness.PATIENCE)[0]), {'moved': 20})
+        self.assertEqual(self.counts(self.dead)['acked'], 20)
 
     def test_a_change_of_the_target_is_noticed(self):
         target = f'vh.{self.name}.q'  # the redrive waits for room in this host
