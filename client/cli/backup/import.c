@@ -85,7 +85,7 @@ static bool fit_line(struct importer *im, struct record *line) {
             line->settled[count++] = line->settled[i];
     line->settled_count = count;
     line->replays_count = 0; /* an import publishes the rest of a replay as new messages */
-    if (count) /* whatever this machine's clock says */
+    if (count)               /* whatever this machine's clock says */
         m->at_us = 0;
     if (count && count == im->subscriptions->count && !settings_retain(&im->settings))
         return false;
