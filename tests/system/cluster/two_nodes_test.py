@@ -140,9 +140,14 @@ class Copies(Case):
 
 
 class DeadNode(Case):
+    def lose(self, node, voter):
+        """A drain that comes before the voter has noticed the loss is accepted, and waits for the node."""
+        node.kill()
+        until(lambda: f'node {node} is down' in voter.cli('events').stdout, 'the loss')
+
     def test_a_drain_needs_consent(self):
         voter, other = self.pair()
-        other.kill()
+        self.lose(other, voter)
         self.refusal(voter, f'node drain {other}', '--accept-loss')
         self.assertEqual(holders(voter, 'q'), [['n1', 'n2']] * 4)
         voter.cli(f'node drain {other} --accept-loss')
@@ -154,7 +159,7 @@ class DeadNode(Case):
     def test_only_a_removal_gives_up_an_only_copy_and_says_so_first(self):
         voter, other = self.pair()
         voter.cli('mailbox create single --replicas 1 --partitions 2')
-        other.kill()
+        self.lose(other, voter)
         self.assertIn('single/', self.refusal(voter, f'node remove {other}', 'lose all messages'))
         self.refusal(voter, f'node drain {other} --accept-loss', 'single/')
         self.assertEqual(holders(voter, 'q'), [['n1', 'n2']] * 4)

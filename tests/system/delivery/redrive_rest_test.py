@@ -30,7 +30,7 @@ class Rest(harness.Case):
 
     def blocked_redrive(self):
         """Starts a redrive that waits in the middle of a step, until unblock()."""
-        self.do('vhost update @ --max-messages 2', f'mailbox update {self.work} --max-messages 9999')
+        self.do('vhost update @ --max-messages 1', f'mailbox update {self.work} --max-messages 9999')
         process = self.cluster.background('--json ' + self.command)
         harness.until(lambda: self.counts()['leased'] > 5, 'letters in the hands of the redrive')
         return process

@@ -103,11 +103,13 @@ class Log(harness.Case):
     def test_the_first_steps_of_a_node_without_a_configuration_hold_up_nothing(self):
         network.require()
         reading = self.full_pipe()
-        script = 'ip link set lo up; cd "$(dirname "$0")"; exec "$1" >"$0" 2>&1'
+        script = 'ip link set lo up; XDG_STATE_HOME=$(dirname "$0") exec "$1" >"$0" 2>&1'
         self.node.prefix = ['unshare', '--net', 'sh', '-c', script, self.node.folder / 'pipe']
         self.node.start(wait=False)
         until(lambda: self.node.pids('gateway'), 'a gateway')
         inside = ['nsenter', '--net', '--target', str(self.node.process.pid), harness.MAILROOM]
+        until(lambda: 'is ready' in harness.run([*inside, 'events'], env=self.cluster.plain_environment).stdout,
+              'the end of the start')
         for words in ('mailbox', 'create', 'q'), ('node', 'reload', 'n1'):
             harness.run([*inside, *words], env=self.cluster.plain_environment)
         self.copy_to_log(reading)
