@@ -570,6 +570,7 @@ static void report_rest(const struct redrive *r, uint64_t messages, const char *
 int internal_redrive(mr_client *client, const char *from, const mr_redrive_options *options,
                      const volatile sig_atomic_t *interrupted, int64_t timeout_ms, uint64_t *moved,
                      mr_error *error) {
+    NO_CANCEL;
     struct redrive r = {.client = client,
                         .from = from,
                         .interrupted = interrupted,
