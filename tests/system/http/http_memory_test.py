@@ -149,8 +149,8 @@ class Memory(harness.Case):
             self.assertEqual(self.node.http(path)[0], 200, path)
         hurry.set()
         self.assertEqual(sorted(get.result() for get in gets), list(range(count)))
-        # One get of a virtual host may go on without room. It holds a message, and that message as text.
-        self.assert_peak_is_within_the_limit(overshoot=2 * size)
+        # In each virtual host, one get may go on without room. That get holds a message, and the message as text.
+        self.assert_peak_is_within_the_limit(overshoot=len(self.users) * 2 * size)
 
     def test_unfinished_bodies_use_up_only_their_hosts_share(self):
         large, links = message('x' * 2000000), []
