@@ -89,6 +89,7 @@ async function aMailboxCanBeChanged(page) {
 
 async function unverifiedOriginsAreListedFirst(page) {
     await mailroom('publish', 'emails', 'planted', '--header', 'mailroom-dead-mailbox=orders');
+    await mailroom('publish', 'emails', 'later', '--delay', '1h');
     await page.getByLabel('Target').fill('');
     await page.getByLabel('Unverified origins').selectOption('ask');
     await press(page, 'Redrive'); // the question is dismissed
@@ -99,7 +100,8 @@ async function unverifiedOriginsAreListedFirst(page) {
     });
     await press(page, 'Redrive');
     assert.match(await asked, /orders: 1 message/);
-    await page.getByText('Moved 1 message.').waitFor();
+    await page.getByText('Moved 1 message. 1 stayed; they are delayed.').waitFor();
+    await mailroom('mailbox', 'purge', 'emails');
     await mailroom('consume', 'orders', '--count', '1');
 }
 
