@@ -117,14 +117,15 @@ static void start(struct rlog_read *job, locator *locate, usec_t now) {
     submit(job, now);
 }
 
-void rlog_read_list(struct rlog *l, const uint64_t *indexes, size_t count,
+void rlog_read_list(struct rlog *l, const uint64_t *indexes, size_t count, size_t bytes_max,
                     void (*done)(struct rlog_read *job, usec_t now), void *ctx, usec_t now) {
     struct rlog_read *job = rlog_read_new(l, indexes[0], indexes[count - 1], 0, done);
     job->ctx = ctx;
     make_room(job, count);
-    while (job->count < count &&
+    size_t bytes = 0;
+    while (job->count < count && bytes < bytes_max &&
            journal_locate(l->logs->journal, l->id, indexes[job->count], &job->at[job->count]) == ERR_OK)
-        job->count++;
+        bytes += job->at[job->count++].bytes;
     submit(job, now);
 }
 

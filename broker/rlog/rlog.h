@@ -305,8 +305,9 @@ struct rlog_read {
 /* Read entries and call `done`, unless the log was closed meanwhile. */
 void rlog_read(struct rlog *l, uint64_t from, uint64_t to, member_t reader,
                void (*done)(struct rlog_read *job, usec_t now), usec_t now);
-/* The same for these entries. The job ends before the first one that the journal cannot locate. */
-void rlog_read_list(struct rlog *l, const uint64_t *indexes, size_t count,
+/* The same for these entries. The job ends before the first one that the journal cannot locate, or with the
+ * one that reaches bytes_max. */
+void rlog_read_list(struct rlog *l, const uint64_t *indexes, size_t count, size_t bytes_max,
                     void (*done)(struct rlog_read *job, usec_t now), void *ctx, usec_t now);
 /* The same for staged batches (journal/staging.h). */
 void rlog_read_staged(struct rlog *l, uint64_t from, uint64_t to, member_t reader,

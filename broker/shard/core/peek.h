@@ -16,6 +16,7 @@ struct peek {
     struct mailbox_peeked run;
     usec_t skew;               /* see mailbox_skew */
     bool unverified;           /* of the run's batch */
+    bool reads_ahead;          /* the latest batch was small, so the next ones are read together */
     struct due from;           /* within the run; the time of a message with an offset is 0 */
     Mr__PeekedMessage **found; /* in order; each is a struct found */
     size_t count, capacity, bytes;
@@ -30,6 +31,13 @@ void peek_begin(struct shard_link *l, struct hosted_partition *h, struct peek *p
 bool peek_is_full(const struct peek *p);
 /* Appends a message that a search has found, with its states. */
 void peek_append(struct peek *p, const struct mailbox *box, const struct batch_message *m, struct due at);
+/* Reads these batches in one job, as rlog_read_list. Then the peek or the search goes on. */
+void peek_read(struct hosted_partition *h, struct peek *p, const uint64_t *indexes, size_t count,
+               size_t bytes_max);
+/* The run's batch, from memory or from such a job (may be NULL). *at: the place of the previous batch in the
+ * job, at first 0. NULL: neither has the batch. */
+const struct body *peek_batch(struct hosted_partition *h, const struct mailbox_peeked *run,
+                              const struct rlog_read *read, size_t *at);
 void peek_reply(struct shard *shard, struct peek *p, enum err code); /* frees p */
 
 /* search.c */
@@ -37,6 +45,7 @@ void search_begin(struct shard_link *l, struct hosted_partition *h, struct peek 
                   const Mr__MailboxSearch *what,
                   const Mr__PurgePartition *removal /* NULL: the matches are shown */);
 void search_proceed(struct hosted_partition *h, struct peek *p);
+void search_resume(struct hosted_partition *h, struct peek *p, const struct rlog_read *read);
 /* Says where the next page begins. True: the search was a removal, which has its own reply. */
 bool search_reply(struct shard *shard, const struct peek *p, Mr__ShowPartitionReply *reply);
 void search_free(struct search *s);

@@ -8,8 +8,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include <utlist.h>
-
 #include "base/minmax.h"
 #include "base/xalloc.h"
 #include "model/route.h"
@@ -143,13 +141,7 @@ static bool compare_page(struct hosted_partition *h, struct peek *p, const struc
     size_t batches = 0, bytes = 0, at = 0;
     p->skew = mailbox_skew(box);
     for (; (p->run = run_from(s, box, s->at.next)).count; batches++, bytes += p->run.bytes) {
-        const struct body *batch = p->run.body;
-        size_t found = at;
-        while (read && found < read->count && read->at[found].index != p->run.index)
-            found++;
-        if (read && found < read->count && read->errs[found] == ERR_OK)
-            batch = read->bodies[at = found];
-        batch = batch ? batch : deliver_body(h, p->run.index);
+        const struct body *batch = peek_batch(h, &p->run, read, &at);
         if (!batch && !batches)
             return false;
         if (!batch || batches == PAGE_BATCHES || bytes >= PAGE_BYTES || !compare_run(p, box, batch))
@@ -178,22 +170,11 @@ static void on_batch(struct wanted_batch *wanted, struct shard *shard, struct bo
         peek_reply(shard, p, p->run.index == wanted->index ? ERR_DAMAGED : ERR_BUSY);
 }
 
-static void on_page_read(struct rlog_read *job, usec_t now) {
-    const struct partition *partition = job->log->owner;
-    struct hosted_partition *h = partition->user;
-    struct wanted_batch *wanted = h->shard->wanted;
-    while (wanted && (wanted != job->ctx || wanted->partition != h->id || wanted->index != UINT64_MAX))
-        wanted = wanted->next;
-    if (!wanted) /* the leadership has ended */
+void search_resume(struct hosted_partition *h, struct peek *p, const struct rlog_read *read) {
+    if (compare_page(h, p, read))
         return;
-    DL_DELETE(h->shard->wanted, wanted);
-    struct peek *p = (struct peek *)wanted;
-    if (!shard_leader(h->shard, h->id)) {
-        peek_reply(h->shard, p, ERR_NOT_LEADER);
-    } else if (!compare_page(h, p, job)) {
-        p->batch.index = p->run.index;
-        deliver_want(h, &p->batch);
-    }
+    p->batch.index = p->run.index;
+    deliver_want(h, &p->batch);
 }
 
 void search_proceed(struct hosted_partition *h, struct peek *p) {
@@ -211,10 +192,7 @@ void search_proceed(struct hosted_partition *h, struct peek *p) {
         indexes[count++] = run.index;
         bytes += run.bytes;
     }
-    p->batch.partition = h->id;
-    p->batch.index = UINT64_MAX; /* no single batch */
-    DL_APPEND(h->shard->wanted, &p->batch);
-    rlog_read_list(h->partition->log, indexes, count, on_page_read, &p->batch, shard_now(h->shard));
+    peek_read(h, p, indexes, count, SIZE_MAX);
     free(indexes);
 }
 
