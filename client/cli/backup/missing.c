@@ -159,11 +159,15 @@ static bool is_source(const struct missing *m) {
            lineage_is_shared(m->live->cluster_id, m->saved->cluster);
 }
 
+static bool has_had_messages(const mr_partition_info *live) {
+    return live->next_offset || live->scheduled;
+}
+
 static void ask_partition(struct missing *m, uint32_t number, mr_error *error) {
     struct missing_partition *p = &m->partitions[number];
     const mr_partition_info *live = m->live->partitions[number];
     /* A stored line takes an offset, unless it is scheduled. */
-    bool is_unused = !live->next_offset && !live->scheduled && !m->saved->scheduled_lines;
+    bool is_unused = !has_had_messages(live) && !m->saved->scheduled_lines;
     if (!is_unused && mr_restore_continue(m->in_order, number, &p->in_order, error) == MR_OK)
         mr_restore_continue(m->compared, number, &p->compared, error);
     uint64_t of_all = 0;
@@ -224,10 +228,12 @@ static void choose_by_counts(const struct missing *m, struct missing_partition *
         p->skipped = MIN(p->in_order, saved->early_lines);
 }
 
-/* A partition of the backup's mailbox, in a cluster that may have been recovered since. */
+/* A partition of the backup's mailbox, in a cluster that may have been recovered since. A new cluster often
+ * gives a mailbox the same id by chance. */
 static bool may_have_survived(const struct missing *m, const struct missing_partition *p) {
     return !m->chosen && m->live && m->live->id == m->saved->id && m->live->cluster_id != m->saved->cluster &&
-           p->method != TAKE_NONE && !p->in_order && !p->compared;
+           p->method != TAKE_NONE && !p->in_order && !p->compared &&
+           (is_source(m) || has_had_messages(m->live->partitions[p - m->partitions]));
 }
 
 static bool may_double(const struct missing *m, const struct missing_partition *p) {

@@ -318,8 +318,11 @@ static void on_shown_for_survey(void *showing, const mr_error *unused) {
     mr_info_free(s->live);
 }
 
+/* The survey needs the state only to recognise the original mailbox, which no other cluster has. */
 static void survey_later(struct restore *r, struct flight *f, struct target *t) {
-    const struct showing s = {.restore = r, .target = t, .is_needed = !json_object_size(r->only)};
+    uint64_t cluster = mr_client_cluster_id(r->cli->client);
+    bool is_elsewhere = cluster && cluster != t->saved.cluster;
+    const struct showing s = {r, t, .is_needed = !json_object_size(r->only) && !is_elsewhere};
     flight_add(f, show_ahead, on_shown_for_survey, &s, sizeof s);
 }
 

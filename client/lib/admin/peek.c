@@ -28,6 +28,7 @@ struct peek {
     uint8_t owner[16];
     struct proxy_place start;
     const Mr__HoldState *held; /* NULL, or the hold from which each page must come */
+    uint64_t visited;          /* messages */
     struct gaps *gaps;         /* NULL: wait for the repair of unreadable messages */
     Mr__Unreadable gap;        /* the sum for the partition that is being read */
 };
@@ -87,6 +88,7 @@ static int visit_page(struct peek *p, Mr__Response *response, mr_error *error) {
         if (!p->what.scheduled && m->offset >= p->end)
             continue;
         p->reached = m->offset + 1;
+        p->visited++;
         if ((m->due_us || !p->only_due) && p->visit(p->ctx, m))
             code = error_set(error, MR_ECANCELLED, "reading was stopped");
     }
@@ -131,6 +133,11 @@ static int complete_last(struct peek *p, Mr__Response *page, mr_error *error) {
     return MR_OK;
 }
 
+/* The seal has told the most messages that the hold has. */
+static bool hold_is_read(const struct peek *p) {
+    return p->held && p->visited == p->held->messages;
+}
+
 static int peek_partition(struct peek *p, uint32_t partition, mr_error *error) {
     int code;
     p->what.partition = partition;
@@ -158,7 +165,7 @@ static int peek_partition(struct peek *p, uint32_t partition, mr_error *error) {
             mr__response__free_unpacked(response, NULL);
         else
             code = p->visit ? visit_page(p, response, error) : keep_page(p, response);
-    } while (code == MR_OK && p->what.from && p->what.from < p->end && p->what.messages);
+    } while (code == MR_OK && p->what.from && p->what.from < p->end && p->what.messages && !hold_is_read(p));
     if (has_gap(p))
         name_gap(p->gaps, partition, &p->gap);
     return code;
@@ -351,7 +358,7 @@ int peek_held(mr_client *c, Mr__MailboxPeek what, const Mr__HoldState *held, mr_
     p.what.whole = true;
     int code = peek_partition(&p, what.partition, error);
     p.what.scheduled = true; /* last, as in read_all */
-    return code == MR_OK ? peek_partition(&p, what.partition, error) : code;
+    return code == MR_OK && !hold_is_read(&p) ? peek_partition(&p, what.partition, error) : code;
 }
 
 int mr_mailbox_read(mr_client *c, const char *mailbox, const char *subscription, mr_visit visit, void *ctx,

@@ -22,6 +22,11 @@ def contents(cluster, mailbox):
     return sorted(json.dumps({**line, 'time': None, 'n': None, 'last': None}) for line in lines)
 
 
+def need_strace(case):
+    if not shutil.which('strace') or harness.run(['strace', 'true'], check=False).returncode:
+        case.skipTest('strace is not installed, or not permitted')
+
+
 class Many(harness.Case):
     shared = dict(count=3)
 
@@ -65,12 +70,8 @@ class Many(harness.Case):
         self.assertEqual(json.loads(result.stdout)['restored'], self.summary['messages'] - 14)
         self.assertEqual(waiting(new, SMALL[-1]), ['1', '2', '3'])
 
-    def need_strace(self):
-        if not shutil.which('strace') or harness.run(['strace', 'true'], check=False).returncode:
-            self.skipTest('strace is not installed, or not permitted')
-
     def test_a_backup_with_few_descriptors_syncs_every_file(self):
-        self.need_strace()
+        need_strace(self)
         folder, trace = self.cluster.folder / self.name, self.cluster.folder / 'syncs'
         slow_disk = ['strace', '-fy', '-e', 'trace=fsync', '-e', 'inject=fsync:delay_enter=20000', '-o', trace]
         self.cluster.cli('backup', folder, prefix=[*slow_disk, 'prlimit', '--nofile=32'],
@@ -79,13 +80,36 @@ class Many(harness.Case):
         self.assertLessEqual({'paged', 'odd', 'split', 'wide', *SMALL}, synced)
 
     def test_a_restore_opens_each_file_of_small_messages_once(self):
-        self.need_strace()
+        need_strace(self)
         new = self.start()
         trace = new.folder / 'trace'
         new.cli('restore', self.folder, prefix=['strace', '-e', 'trace=openat', '-o', trace],
                 env={'ASAN_OPTIONS': 'detect_leaks=0'})
         opened = re.findall(r'\d+-(\w+)\.jsonl', trace.read_text())
         self.assertEqual(sorted(opened), sorted(['paged', 'paged', 'odd', 'split', 'wide', *SMALL]))
+
+
+class Requests(harness.Case):
+    def fewest_requests(self, cluster, *words):
+        """That name one small mailbox. A mailbox may need more, as while it has no leader."""
+        trace = cluster.folder / 'sent'
+        cluster.cli(*words, prefix=['strace', '-f', '-s', str(MIB), '-e', 'trace=sendmsg', '-o', trace],
+                    env={'ASAN_OPTIONS': 'detect_leaks=0'})
+        return min(map(trace.read_text().count, SMALL))
+
+    def test_a_small_mailbox_takes_few_requests(self):
+        need_strace(self)
+        old, new = self.start(), self.start()
+        old.cli('definitions apply -', input=json.dumps({
+            'mailboxes': {name: {} for name in SMALL},
+            'exchanges': {'all': {'type': 'fanout', 'bindings': [{'mailbox': name} for name in SMALL]}}}))
+        old.cli('publish any 1 2 3 --exchange all')
+        old.cli('exchange delete all')
+        with self.subTest('hold, list the subscriptions, seal, read, drop'):
+            self.assertEqual(self.fewest_requests(old, 'backup', old.folder / 'backup'), 5)
+        with self.subTest('look for it, create, show, look up its partitions'):
+            self.assertEqual(self.fewest_requests(new, 'restore', old.folder / 'backup'), 4)
+        self.assertEqual(waiting(new, SMALL[-1]), ['1', '2', '3'])
 
 
 class Large(harness.Case):
