@@ -7,13 +7,16 @@
 #include <sodium.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/xalloc.h"
 #include "batch.h"
+#include "client/cli/backup/parsed.h"
 #include "client/cli/backup/restore_guard.h"
 
 #define IMPORT_WINDOW_BYTES (2 * MIB)
+#define IMPORT_GROUP_BYTES  (256 * KIB)
 
 enum { IMPORT_MS = 1000 }; /* a message that dies within this time is lost to the import */
 
@@ -27,6 +30,8 @@ struct importer {
     uint64_t finished;      /* lines that are left out, because all subscriptions had settled them */
     mr_restore *settled;    /* takes the current run of settled lines; NULL: there is none */
     uint64_t run, run_line; /* the number of lines in that run, and its first line */
+    struct encoder group;   /* parsed lines that are not published yet, each followed by its number */
+    size_t group_bytes_max; /* 0 for a pipe, whose next line may take long */
     struct reader reader;
     struct progress progress;
     pthread_mutex_t lock; /* for the rest, which the callbacks change */
@@ -100,13 +105,35 @@ static bool fit_line(struct importer *im, struct record *line) {
     return true;
 }
 
-static void publish_line(struct importer *im, const struct record *line) {
+static void publish_line(struct importer *im, const struct record *line, uint64_t number) {
+    if (im->failed_line)
+        return;
     struct sent *sent = xmalloc(sizeof *sent);
     mr_error error;
-    *sent = (struct sent){im, im->reader.input.line};
+    *sent = (struct sent){im, number};
     if (mr_publish_async(im->cli->client, im->mailbox, &line->message, MR_TIMEOUT_DEFAULT, 0, on_published,
                          sent, &error) != MR_OK)
         on_published(sent, NULL, &error);
+}
+
+static void publish_group(struct importer *im) {
+    struct decoder lines = decoder_of(im->group.data, im->group.size);
+    struct record line;
+    while (parsed_next(&lines, &line))
+        publish_line(im, &line, decode_varint(&lines));
+    im->group.size = 0;
+}
+
+/* Parsing is slower than publishing, so lines that are published as they come make many small batches. */
+static void add_to_group(struct importer *im, const struct record *line) {
+    const struct input *in = &im->reader.input;
+    if (im->group.size + in->size > im->group_bytes_max) {
+        publish_group(im);
+        publish_line(im, line, in->line);
+        return;
+    }
+    parsed_add(&im->group, line);
+    encode_varint(&im->group, in->line);
 }
 
 /* Waits until the run of settled lines is stored. */
@@ -147,11 +174,11 @@ static void import_line(struct importer *im, struct record *line) {
     if (!fit_line(im, line)) {
         im->finished++;
     } else if (line->settled_count) {
+        publish_group(im);
         restore_line(im, line);
     } else {
         end_run(im);
-        if (!im->failed_line)
-            publish_line(im, line);
+        add_to_group(im, line);
     }
 }
 
@@ -161,6 +188,9 @@ static void import_lines(struct importer *im) {
     struct reader *in = &im->reader;
     size_t limit = cli_message_limit(im->cli);
     bool warned = false;
+    struct stat file;
+    if (fstat(in->input.fd, &file) == 0 && S_ISREG(file.st_mode))
+        im->group_bytes_max = IMPORT_GROUP_BYTES;
     while (!im->failed_line && reader_next(in, limit)) {
         if (in->record.unknown && !warned)
             cli_warn(im->cli, "line %" PRIu64 ": the field \"%.60s\" is unknown and is ignored",
@@ -171,6 +201,8 @@ static void import_lines(struct importer *im) {
         im->progress.bytes += in->record.message.payload_size;
         progress_show(&im->progress);
     }
+    publish_group(im);
+    encoder_free(&im->group);
     end_run(im);
     if (in->error.code)
         fail_at(im, in->input.line, in->error.code, in->error.text);

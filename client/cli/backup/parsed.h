@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* Sound lines in a compact form in memory, so that a restore need not parse them again. */
+/* Sound lines in a compact form in memory, so that a restore or an import can store them later. */
 #ifndef MAILROOM_CLI_BACKUP_PARSED_H
 #define MAILROOM_CLI_BACKUP_PARSED_H
 

@@ -153,6 +153,33 @@ class Files(harness.Case):
         twice = ((a + b + c + '\n') * 2).replace('\n', '\r\n').encode('utf-16')
         self.assertEqual(self.cluster.json('mailbox import', self.name, input=twice)['imported'], 6)
 
+    def test_a_large_file_is_imported_in_order_up_to_its_damage(self):
+        self.cluster.cli('mailbox create --retain 1h', self.name)
+        lines = [{'body': f'{i:0300}'} for i in range(3000)]
+        lines[1500]['settled'] = ['default']
+        lines[2000]['body'] *= 1000
+        file = self.cluster.folder / self.name
+        file.write_text('\n'.join(map(json.dumps, [*lines, {}, *lines])))
+        result = self.cluster.cli('mailbox import', self.name, file, check=False)
+        self.assertRegex(result.stderr, 'line 3001: .*\n.* 3000 messages were stored; --skip 3000 ')
+        stored = map(json.loads, self.cluster.cli('mailbox export', self.name).stdout.splitlines())
+        self.assertTrue([line['body'] for line in stored] == [line['body'] for line in lines])
+
+    def test_a_refused_line_of_a_file_is_named(self):
+        self.cluster.cli('mailbox create --max-messages 5', self.name)
+        file = self.cluster.folder / self.name
+        file.write_text('{"body": "x"}\n\n' * 50)
+        result = self.cluster.cli('mailbox import', self.name, file, check=False)
+        self.assertRegex(result.stderr, 'line 11: .*\n.* 5 messages were stored; --skip 10 ')
+
+    def test_a_line_from_a_pipe_does_not_wait_for_the_next(self):
+        self.cluster.cli('mailbox create', self.name)
+        importer = self.cluster.background('mailbox import', self.name, stdin=subprocess.PIPE)
+        os.write(importer.stdin.fileno(), b'{"body": "early"}\n')
+        self.assertEqual(harness.bodies(self.cluster.consume(self.name, 1)), ['early'])
+        importer.stdin.close()
+        self.assertEqual(importer.wait(harness.PATIENCE), 0)
+
     def test_settled_messages_are_left_out(self):
         self.exported('one', 'two', 'three')
         consumed = self.cluster.cli('--json consume --count 1', self.name).stdout
