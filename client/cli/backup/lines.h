@@ -32,6 +32,8 @@ enum { COUNTED_BYTES = 48 };
 /* "1 message", "2 mailboxes" */
 const char *counted(int64_t count, const char *noun, char out[COUNTED_BYTES]);
 
+enum { WRITER_BUFFER_BYTES = 65536 }; /* for setvbuf, whose default makes a write for every few lines */
+
 struct writer { /* one export; set the first three */
     FILE *to;
     bool checks_place;
