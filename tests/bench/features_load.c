@@ -16,6 +16,7 @@
 #include <mailroom.h>
 
 enum { WAIT_MS = 120000, DIGITS = 12, BODY_MAX = 1 << 16, TEXT_MAX = 160, MANY_MAX = 64, WINDOW = 2000 };
+enum { MAILBOXES_MAX = 500 };
 
 static struct {
     long mailboxes;        /* NAME0, NAME1 and so on take turns */
@@ -145,9 +146,9 @@ static void consume(void) {
 
 /* The flush after each turn mixes the origins of the dead letters. */
 static void reject_in_turn(void) {
-    mr_consumer *consumers[MANY_MAX];
+    mr_consumer *consumers[MAILBOXES_MAX];
     char text[TEXT_MAX];
-    require(option.mailboxes > 0 && option.mailboxes <= MANY_MAX, "expected 1 to 64 mailboxes");
+    require(option.mailboxes > 0 && option.mailboxes <= MAILBOXES_MAX, "expected 1 to 500 mailboxes");
     for (long i = 0; i < option.mailboxes; i++)
         succeed(mr_consumer_open(client, numbered(text, name, i), NULL, WAIT_MS, &consumers[i], &error));
     for (long number = 0; number < count; number++) {

@@ -28,6 +28,8 @@
 #include "model/status/states.h"
 
 enum { REDRIVE_STEP = 4096, REDRIVE_STEP_BYTES = 8 << 20, HELD_MAX = 100000, CAUSES_MAX = 1000 };
+/* In each step, a target costs a look and a batch. So many targets get larger steps. */
+enum { STEP_PER_LANE = 32, REDRIVE_STEP_MAX = 4 * REDRIVE_STEP };
 /* The messages of a lost consumer return after 1 s. Until then, it cannot be told from a live one. */
 enum { RETURN_WAIT_MS = 2000, RETURN_POLL_MS = 20, RECOUNTS_MAX = 64 };
 
@@ -50,6 +52,7 @@ struct cause { /* why messages stay */
 
 struct lane { /* a target mailbox */
     char name[NAME_BYTES_MAX + 1];
+    unsigned number; /* in the order of their first letters */
     bool has_accepted;
     uint64_t listed_in, sent_in, closed_in; /* the last round with such an event */
     UT_hash_handle hh;
@@ -64,7 +67,7 @@ struct letter {
     usec_t deadline;
 };
 
-enum { COPIED_MAX = 2 * REDRIVE_STEP };
+enum { COPIED_MAX = 2 * REDRIVE_STEP_MAX };
 struct copied { /* with the time, because a log that has lost its end uses offsets again */
     uint64_t partition, offset;
     int64_t stored_at;
@@ -198,6 +201,11 @@ static void report_causes(struct redrive *r) {
 
 /* ---- publishing ---- */
 
+static uint64_t step_limit(const struct redrive *r) {
+    uint64_t wanted = MAX((uint64_t)HASH_COUNT(r->lanes) * STEP_PER_LANE, REDRIVE_STEP);
+    return MIN(wanted, REDRIVE_STEP_MAX);
+}
+
 static struct copied copied_of(const mr_message *m) {
     return (struct copied){mr_message_partition(m), mr_message_offset(m), mr_message_time_us(m)};
 }
@@ -205,9 +213,11 @@ static struct copied copied_of(const mr_message *m) {
 /* A message comes again if its lease has ended before the ack. */
 static bool is_copied(const struct redrive *r, const mr_message *m) {
     const struct copied c = copied_of(m);
-    for (size_t i = delivered_returns(m) ? MIN(r->moved, COPIED_MAX) : 0; i--;)
-        if (r->copied[i].offset == c.offset && memcmp(&r->copied[i], &c, sizeof c) == 0)
+    for (size_t i = delivered_returns(m) ? MIN(r->moved, 2 * step_limit(r)) : 0; i; i--) {
+        const struct copied *earlier = &r->copied[(r->moved - i) % COPIED_MAX];
+        if (earlier->offset == c.offset && memcmp(earlier, &c, sizeof c) == 0)
             return true;
+    }
     return false;
 }
 
@@ -408,6 +418,7 @@ static void add_letter(struct redrive *r, mr_message *m) {
     if (!l->lane) {
         l->lane = xcalloc(1, sizeof *l->lane);
         name_copy(l->lane->name, l->target.mailbox);
+        l->lane->number = HASH_COUNT(r->lanes);
         HASH_ADD_STR(r->lanes, name, l->lane);
     }
     r->count++;
@@ -481,9 +492,17 @@ static uint64_t recount(struct redrive *r) {
     }
 }
 
+/* Only messages that are published in a row share a batch. */
+static int by_lane(const void *a, const void *b) {
+    const struct letter *x = a, *y = b;
+    if (x->lane != y->lane)
+        return x->lane->number < y->lane->number ? -1 : 1;
+    return (x->number > y->number) - (x->number < y->number);
+}
+
 /* Returns how many messages are ready afterwards. */
 static uint64_t move_some(struct redrive *r, uint64_t most) {
-    uint64_t step = MIN(r->largest ? REDRIVE_STEP_BYTES / r->largest + 1 : 1, REDRIVE_STEP);
+    uint64_t step = MIN(r->largest ? REDRIVE_STEP_BYTES / r->largest + 1 : 1, step_limit(r));
     mr_message *m;
     step = MIN(step, most);
     uint64_t ready = fetch(r, (uint32_t)step);
@@ -491,6 +510,8 @@ static uint64_t move_some(struct redrive *r, uint64_t most) {
     for (int64_t wait_ms = has_untaken(r) ? RETURN_WAIT_MS : 0; /* their leases may be in doubt */
          step-- && !r->error.code && mr_consumer_next(r->consumer, wait_ms, &m, NULL) == MR_OK; wait_ms = 0)
         add_letter(r, m);
+    if (r->count)
+        qsort(r->letters, r->count, sizeof *r->letters, by_lane);
     while (r->count)
         run_round(r);
     if (!r->error.code) /* with dispatch by key, the next messages wait for these acks */

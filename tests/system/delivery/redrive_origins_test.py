@@ -145,6 +145,26 @@ class Origins(Letters):
         self.assertEqual((self.redrive('--unverified')['moved'], self.letters()), (1, before[1:]))
 
 
+class ManyOrigins(Letters):
+    def test_the_letters_of_an_origin_share_batches(self):
+        def commits_after(published):
+            until(lambda: node.metric('mailroom_published_messages_total') == published, 'new figures')
+            return node.metric('mailroom_commit_seconds_count')
+
+        self.cluster = self.start(1)
+        names, each, node = [f'{self.name}.{i}' for i in range(500)], 40, self.cluster['n1']
+        mailboxes, count = dict.fromkeys([f'{self.name}.dead', *names], {}), len(names) * each
+        self.cluster.cli('definitions apply -', input=json.dumps({'mailboxes': mailboxes}))
+        lines = (json.dumps({'body': str(i), 'headers': {'mailroom-dead-mailbox': name}}) + '\n'
+                 for i in range(each) for name in names)
+        self.cluster.cli(f'mailbox import {self.name}.dead', input=''.join(lines))
+        before = commits_after(count)
+        self.assertEqual(self.redrive('--unverified')['moved'], count)
+        self.assertLess(commits_after(2 * count) - before, count / 5)
+        for name in names[0], names[-1]:
+            self.assertEqual(bodies(self.cluster.consume(name, each)), [str(i) for i in range(each)])
+
+
 class Replicas(Letters):
     def test_a_failover_and_a_restart_keep_the_letter_from_the_others(self):
         self.cluster = self.start(3)
