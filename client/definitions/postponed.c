@@ -8,9 +8,11 @@
 
 #include "base/xalloc.h"
 #include "client/definitions/apply.h"
+#include "client/definitions/change_plan.h"
 
 /* One harmless change can make another one harmless, so these have several turns. */
 enum { HARMLESS_TURNS = 16 };
+enum { FEW_MAILBOXES = 256 }; /* the cluster brings a policy to so many in one step */
 
 struct postponed {
     struct change change;
@@ -31,6 +33,23 @@ static int change_write(mr_client *client, void *write, mr_error *error) {
 static void make(struct apply *a, const struct change *c, bool alone, const char *verb, const char *details) {
     struct change_write w = {{sizeof w, change_write, .alone = alone}, *c};
     apply_write(a, &w.write, verb, "%s", details);
+}
+
+/* After each change of a policy, the cluster visits all mailboxes of the virtual host. In a large one, only
+ * the last change waits for this visit, and so it must be made after the others. */
+static void make_in_order(struct apply *a, struct change c, size_t number, const char *verb,
+                          const char *details) {
+    struct change_plan_host *host = NULL;
+    if (c.kind == CHANGE_POLICY_SET)
+        host = change_plan_host(price_plan(a->result->price), c.policy.vhost, &a->error);
+    if (host && !a->writes) {
+        host->last_policy = number;
+    } else if (host && host->mailboxes_count > FEW_MAILBOXES) {
+        c.more_follow = number < host->last_policy;
+        if (!c.more_follow)
+            apply_await(a);
+    }
+    make(a, &c, false, verb, details);
 }
 
 /* Among policies of equal priority the oldest applies, so new ones must keep their order. A replaced policy
@@ -64,7 +83,7 @@ void apply_change(struct apply *a, const struct change *c, const char *verb, con
     if (a->writes && all->passed < all->count && all->items[all->passed].number == number) {
         all->passed++;
     } else if (a->writes || add_if_harmless(a, c, all->count)) {
-        make(a, c, false, verb, details);
+        make_in_order(a, *c, number, verb, details);
     } else {
         xgrow(&all->items, &all->capacity, all->count + 1, sizeof *all->items);
         all->items[all->count++] =

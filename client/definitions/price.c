@@ -508,7 +508,7 @@ int change_make(mr_client *client, const struct change *c, mr_error *error) {
     const struct policy *p = &c->policy;
     switch (c->kind) {
     case CHANGE_POLICY_SET:
-        return internal_policy_set(client, p, MR_TIMEOUT_DEFAULT, error);
+        return internal_policy_set(client, p, c->more_follow, MR_TIMEOUT_DEFAULT, error);
     case CHANGE_POLICY_DELETE:
         return mr_policy_delete(client, p->vhost, p->name, p->flags, MR_TIMEOUT_DEFAULT, error);
     case CHANGE_MAILBOX_UPDATE:

@@ -27,6 +27,7 @@ enum change_kind { CHANGE_POLICY_SET, CHANGE_POLICY_DELETE, CHANGE_MAILBOX_UPDAT
 struct change {
     enum change_kind kind;
     struct policy policy;            /* as for internal_policy_set */
+    bool more_follow;                /* likewise */
     const char *name;                /* of the mailbox or virtual host */
     struct settings_request request; /* of the update */
     bool is_new_policy;              /* for the order within a document */

@@ -130,6 +130,23 @@ static enum expression_result run(const char *text, const char *subject, struct 
                                            : EXPRESSION_UNDECIDED;
 }
 
+static bool is_literal(char c) {
+    return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '_' || c == '-';
+}
+
+bool expression_begins_differently(const char *text, const char *subject) {
+    if (*text++ != '^')
+        return false;
+    while (is_literal(*text) && *text == *subject) {
+        text++;
+        subject++;
+    }
+    if (!is_literal(*text++))
+        return false;
+    bool no_quantifier = !*text || is_literal(*text) || *text == '$' || text[*text == '\\'] == '.';
+    return no_quantifier && !strchr(text, '|');
+}
+
 enum expression_result expression_match(const char *text, const char *subject) {
     return run(text, subject, NULL);
 }

@@ -23,6 +23,8 @@ enum expression_result {
 
 /* False: it is not valid, and `why` has the cause and its offset. */
 bool expression_check(const char *text, char *why, size_t size);
+/* Most patterns are like "^orders\.", and most names begin differently. That takes no match to see. */
+bool expression_begins_differently(const char *text, const char *subject);
 enum expression_result expression_match(const char *text, const char *subject);
 /* The result of expression_match, or EXPRESSION_PENDING if finding it takes more than about `allowed`. */
 enum expression_result expression_try(const char *text, const char *subject, usec_t allowed);

@@ -197,26 +197,8 @@ bool matcher_is_spent(void) {
     return spent;
 }
 
-static bool is_literal(char c) {
-    return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '_' || c == '-';
-}
-
-/* Most patterns are like "^orders\.", and most names begin differently. That takes no match to see. */
-static bool begins_differently(const char *text, const char *subject) {
-    if (*text++ != '^')
-        return false;
-    while (is_literal(*text) && *text == *subject) {
-        text++;
-        subject++;
-    }
-    if (!is_literal(*text++))
-        return false;
-    bool no_quantifier = !*text || is_literal(*text) || *text == '$' || text[*text == '\\'] == '.';
-    return no_quantifier && !strchr(text, '|');
-}
-
 enum expression_result matcher_ask(const char *text, const char *subject) {
-    if (begins_differently(text, subject))
+    if (expression_begins_differently(text, subject))
         return EXPRESSION_NO;
     if (!all.memos)
         return expression_match(text, subject);

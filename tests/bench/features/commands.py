@@ -57,6 +57,15 @@ def apply_subscriptions(lab: Lab, entries: int) -> Cost:
     return cost
 
 
+def apply_policies(lab: Lab, entries: int) -> Cost:
+    """Beside 15 times as many mailboxes."""
+    lab.apply({'mailboxes': {f'q{i}.jobs': {} for i in range(15 * entries)}})()
+    policies = [{'name': f'p{i}', 'pattern': rf'^q{i}\.', 'max-messages': 9} for i in range(entries)]
+    cost = lab.timed(lab.apply({'policies': policies}))
+    require(lab.show(f'q{entries - 1}.jobs')['max_messages'] == 9, 'the last policy does not apply')
+    return cost
+
+
 def apply_users(lab: Lab, entries: int) -> Cost:
     users = {f'user{i}': {'rules': [{'pattern': f'app{i}.*', 'rights': ['publish']}]} for i in range(entries)}
     cost = lab.timed(lab.apply({'users': users}))
@@ -152,11 +161,14 @@ ROWS = [
     Row('redrive to 20 origins', partial(redrive, origins=20), PLAIN, 20_000, clock='elapsed', ratio_max=5),
     Row('redrive to 20 origins, binary, 5 headers, three nodes, TLS',
         partial(redrive, origins=20, words='headers=5', body=BINARY), PLAIN, 20_000, THREE_WITH_TLS, 'elapsed'),
+    Row('redrive to 500 origins', lambda lab, count: redrive(lab, count, max(1, min(500, count // 40))), PLAIN, 20_000,
+        clock='elapsed'),
     Row('redrive to one origin', partial(redrive, origins=1), PLAIN),
     Row('redrive of an aside', redrive_aside, PLAIN),
     Row('`definitions apply`', apply_bindings, ROUND_TRIPS, 3000, PRIVATE, 'elapsed', ratio_max=0.25),
     Row('`definitions apply`, three nodes', apply_bindings, ROUND_TRIPS, 3000, Place(3, is_private=True), 'elapsed'),
     Row('`definitions apply` of subscriptions', apply_subscriptions, ROUND_TRIPS, 2000, PRIVATE, 'elapsed'),
+    Row('`definitions apply` of policies', apply_policies, ROUND_TRIPS, 200, PRIVATE, 'elapsed'),
     Row('`definitions apply` of users', apply_users, ROUND_TRIPS, 1000, Place(tls=True, is_private=True), 'elapsed'),
     Row('start of `publish`', starts, Reference('`/bin/true`', lambda lab, count: runs(lab, count, '/bin/true')), 100,
         clock='elapsed', ratio_max=8),

@@ -70,5 +70,35 @@ class Order(harness.Case):
         self.assertNotIn('after', self.exported('users'))
 
 
+class LargeHost(harness.Case):
+    """The cluster needs 12 commits to bring a policy to all mailboxes. The requests go through a follower."""
+
+    def test_only_the_last_policy_waits_for_all_mailboxes(self):
+        def apply(document):
+            return follower.cli('definitions apply -', input=json.dumps(document))
+
+        def commits(at_least):
+            harness.until(lambda: leader.metric('mailroom_metadata_commits_total') >= at_least, 'new figures')
+            return leader.metric('mailroom_metadata_commits_total')
+
+        def limit_of_last():
+            return json.loads(follower.cli('--json mailbox show q2999').stdout)['max_messages']
+
+        cluster = self.start(3)
+        leader = cluster[cluster.json('cluster status')['controller']]
+        follower = next(node for node in cluster.nodes if node is not leader)
+        apply({'mailboxes': {f'q{i}': {'replicas': 1} for i in range(3000)}})
+        policies = [{'name': f'p{i}', 'pattern': f'rival{i}', 'max-messages': 7} for i in range(40)]
+        policies[-2]['pattern'] = '2999'
+        before = commits(3000)
+        apply({'policies': policies})
+        self.assertEqual(limit_of_last(), 7)
+        self.assertLess(commits(before + len(policies)) - before, 8 * len(policies))
+        for policy in policies[:-1]:  # the file's last policy is no change
+            policy['max-messages'] = 9
+        apply({'policies': policies})
+        self.assertEqual(limit_of_last(), 9)
+
+
 if __name__ == '__main__':
     harness.main()
