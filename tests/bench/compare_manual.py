@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""For `write_figures`: the tables of docs/performance.md. A peer has one row, with its plain and its best form."""
+"""For `write_figures`: the tables of docs/performance.md. A peer has one row, for its best form."""
 
 import re
 from collections.abc import Callable, Iterable, Mapping
@@ -21,12 +21,11 @@ def both(ours: str, theirs: str) -> str:
 
 
 def beside_peer(row: report.Contenders, peer: str, terms: Mapping[str, tuple[str, str]]) -> list[str]:
-    """The cells from the window to the peer's best form. Against RabbitMQ, mailroom has the same AMQP client."""
+    """The cells from the window to the ratio. Against RabbitMQ, mailroom has the same AMQP client."""
     best = report.best_forms(row)[peer]
     ours = report.our_form(row, best)
-    tuning = best.partition(report.WITH)[2]
     return [*map(both, terms[ours], terms[best]), report.number(report.median(row[ours], 'rate')),
-            report.ratio_cell(row, best), tuning, report.ratio_text(report.advantage(row, peer)) if tuning else '']
+            report.ratio_cell(row, best)]
 
 
 def peer_rows(runs: report.Runs, terms: report.Terms, part: str, select: Select) -> Iterable[list[str]]:
@@ -38,8 +37,7 @@ def peer_rows(runs: report.Runs, terms: report.Terms, part: str, select: Select)
 
 
 def peer_table(rows: Iterable[list[str]]) -> str:
-    return report.table(['workload', 'peer', 'in flight', 'durability', 'mailroom, per second', 'ratio',
-                         'the peer is best with', 'ratio to its plain form'], rows)
+    return report.table(['workload', 'peer', 'in flight', 'durability', 'mailroom, per second', 'ratio'], rows)
 
 
 def by_window(runs: report.Runs, terms: report.Terms) -> str:

@@ -79,13 +79,13 @@ class Tables(harness.Case):
 
 
 class Manual(harness.Case):
-    def test_a_peer_has_one_row_with_both_forms_and_the_terms_of_both_sides(self):
+    def test_a_peer_has_one_row_with_its_best_form_and_the_terms_of_both_sides(self):
         terms = {(part, title, name): ('20,000', 'written' if 'NATS' in name else 'synced')
                  for part in ('Load', 'Equal durability') for title, row in report.fold(RUNS[part]).items()
                  for name in row}
         text = manual.by_window(RUNS, terms)
-        self.assertIn('| NATS | 20,000 | synced; written | 600,000 | 6.0 (5.9 to 7.1) | batches | 20 |', text)
-        self.assertIn('| RabbitMQ | 20,000 | synced | 200,000 | 10 | prefetch 300 | 30 |', text)
+        self.assertIn('| NATS | 20,000 | synced; written | 600,000 | 6.0 (5.9 to 7.1) |\n', text)
+        self.assertIn('| RabbitMQ | 20,000 | synced | 200,000 | 10 |\n', text)
 
     def test_a_partial_or_failed_run_changes_no_page(self):
         folder = Path(self.enterContext(tempfile.TemporaryDirectory()))
