@@ -29,6 +29,7 @@ nav:
       - docs/amqp-1.0.md
       - docs/mailboxes.md
       - docs/jobs.md
+      - docs/recipes.md
       - docs/exchanges.md
       - docs/streams.md
       - docs/testing.md
