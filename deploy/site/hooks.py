@@ -16,7 +16,7 @@ log = logging.getLogger('mkdocs.hooks')
 LIST_MARK = re.compile(r'(?:[-*]|\d+\.) +')
 HEADING = re.compile(r'<h[1-6] id="([^"]*)">(.*?)</h[1-6]>', re.S)
 NOT_SEARCHED = 'docs/reference/c/index.md', 'docs/reference/c/names.md'  # they only repeat the names
-FOR_DEVELOPERS = 'broker/', 'client/', 'proto/', 'tests/'
+FOR_DEVELOPERS = 'broker/', 'client/', 'deploy/', 'proto/', 'tests/'
 sections: list[dict[str, Any]] = []
 
 

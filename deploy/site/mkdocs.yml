@@ -90,8 +90,11 @@ nav:
   - Change mailroom:
       - docs/contributing.md
       - How a node works: broker/README.md
+      - The mailbox: broker/mailbox/README.md
       - The gateway: broker/gateway/README.md
       - The client library: client/lib/README.md
       - The protocol: proto/README.md
+      - Settings: proto/model/settings/README.md
       - Counters: proto/model/status/README.md
       - The tests: tests/README.md
+      - deploy/README.md

@@ -10,7 +10,7 @@ README = harness.ROOT / 'README.md'
 PAGES = [README, *sorted(harness.ROOT.glob('docs/**/*.md'))]
 CHANGELOG = harness.ROOT / 'CHANGELOG.md'
 WORDS_MAX = 74_000
-FOR_DEVELOPERS = [path for top in ('broker', 'client', 'proto', 'tests')
+FOR_DEVELOPERS = [path for top in ('broker', 'client', 'deploy', 'proto', 'tests')
                   for path in harness.ROOT.glob(f'{top}/**/README.md') if 'node_modules' not in path.parts]
 
 
