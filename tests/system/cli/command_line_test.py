@@ -345,8 +345,15 @@ class CommandLine(harness.Case):
 
     def test_ignored_parts_of_a_binding(self):
         self.cli('mailbox create Q')
-        self.assertIn('ignores --key', self.cli('exchange bind amq.fanout Q --key a').stderr)
-        self.assertIn('ignores --header', self.cli('exchange bind amq.topic Q --header a=b').stderr)
+        for words in 'amq.fanout Q --key a', 'amq.headers Q --key a', 'amq.match Q --key a --header a=b':
+            self.fails(2, 'ignores --key', f'exchange bind {words}')
+        for exchange in 'amq.topic', 'amq.direct', 'amq.fanout':
+            self.fails(2, 'ignores --header', f'exchange bind {exchange} Q --header a=b')
+        self.assertNotIn(self.name, self.cli('exchange list').stdout)
+        self.cli('exchange create Q --type fanout')
+        self.fails(2, 'ignores --key', 'exchange bind Q Q --key a')
+        self.assertEqual(self.cli('exchange bind amq.fanout Q --key "#"').stderr, '')  # asks for all, and gets all
+        self.cli('exchange bind amq.topic Q --key a --arguments \'{"note":"b"}\'')
 
     def test_completion(self):
         self.cli('mailbox create completed')
