@@ -3,6 +3,7 @@
 #include "base/xalloc.h"
 #include "client/lib/consume/consume_private.h"
 #include "client/lib/core/details.h"
+#include "model/route.h"
 
 static struct batch_attributes attributes_of(const mr_message *m) {
     struct batch_attributes a;
@@ -10,9 +11,19 @@ static struct batch_attributes attributes_of(const mr_message *m) {
     return a;
 }
 
-/* NULL: it has none. */
+/* A redriven job has its id in a header, so that no mailbox takes the job for a repeat. */
+static struct batch_string redriven_id(const mr_message *m) {
+    size_t size;
+    const char *id = mr_message_header_get(m, DEAD_ID_HEADER, &size);
+    bool is_valid = id && size <= ATTRIBUTE_ID_BYTES_MAX; /* a publisher may have written the header */
+    return is_valid ? (struct batch_string){id, size} : (struct batch_string){0};
+}
+
+/* NULL: it has none. A dead letter shows no id: a program that publishes it again would make a repeat. */
 static const struct details *details_of(const mr_message *message) {
     struct batch_attributes a = attributes_of(message);
+    if (!a.id.size && !a.deaths.size)
+        a.id = redriven_id(message);
     if (!a.id.size && !a.deaths.size)
         return NULL;
     mr_message *m = &message->run->messages[message->index];

@@ -47,6 +47,20 @@ class Redrive(harness.Case):
     def bodies(self, name):
         return self.cluster.cli('mailbox peek --count 1000', name).stdout.split()
 
+    def test_a_worker_sees_the_id_of_a_redriven_job(self):
+        def id_for_worker(mailbox, exit_code):
+            return self.cluster.cli('consume --count 1 --exec', f'echo "[$MAILROOM_ID]"; exit {exit_code}',
+                                    mailbox).stdout
+        self.die('--id order-17')
+        self.assertEqual(id_for_worker(self.dead, 1), '[]\n')  # with the id, a copy of the letter would be a repeat
+        for exit_code in 65, 0:
+            harness.until(lambda: self.counts(self.dead)['ready'], 'the dead letter')
+            self.assertEqual(self.redrive(), (0, {'moved': 1}))
+            self.assertEqual(id_for_worker(self.work, exit_code), '[order-17]\n')
+        for header, more, seen in ('x' * 256, '', '[]\n'), ('earlier', '--id own', '[own]\n'):
+            self.cluster.cli(f'publish {self.work} job --header mailroom-dead-id={header} {more}')
+            self.assertEqual(id_for_worker(self.work, 0), seen)
+
     def test_a_target_that_keeps_nothing_gets_nothing(self):
         self.die()
         self.cluster.cli(f'subscription delete {self.work} default')
