@@ -92,6 +92,7 @@ nav:
       - How a node works: broker/README.md
       - The mailbox: broker/mailbox/README.md
       - The gateway: broker/gateway/README.md
+      - The supervisor: broker/supervisor/README.md
       - The client library: client/lib/README.md
       - The protocol: proto/README.md
       - Settings: proto/model/settings/README.md
