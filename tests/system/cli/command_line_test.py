@@ -353,7 +353,7 @@ class CommandLine(harness.Case):
         self.cli('exchange create Q --type fanout')
         self.fails(2, 'ignores --key', 'exchange bind Q Q --key a')
         self.assertEqual(self.cli('exchange bind amq.fanout Q --key "#"').stderr, '')  # asks for all, and gets all
-        self.cli('exchange bind amq.topic Q --key a --arguments \'{"note":"b"}\'')
+        self.cli('exchange bind amq.match Q --key a --arguments \'{"a":"b"}\'')
 
     def test_completion(self):
         self.cli('mailbox create completed')
