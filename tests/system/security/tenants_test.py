@@ -269,8 +269,9 @@ class Knowledge(Tenants):
                 ('fanout', 'a', 'b', False)]
         for number, (kind, own, other, works) in enumerate(rows):
             exchange = f'vh.other.x{number}'
-            self.do(f'exchange create {exchange} --type {kind}', f'exchange bind {exchange} vh.shop.mine --key {own}',
-                    f'exchange bind {exchange} vh.other.theirs --key {other}')
+            bind = f'exchange bind {exchange} --arguments {{}}'  # so that a fanout exchange takes a key too
+            self.do(f'exchange create {exchange} --type {kind}', f'{bind} vh.shop.mine --key {own}',
+                    f'{bind} vh.other.theirs --key {other}')
             result = self.do(f'publish shop.new text --exchange {exchange}', user=user, check=False)
             self.assertEqual(result.returncode == 0, works, (kind, own, other, result.stderr))
         self.assertEqual(self.do('mailbox peek vh.shop.mine').stdout, 'text\n' * 2)
