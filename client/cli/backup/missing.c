@@ -33,12 +33,15 @@ struct missing_partition {
     enum method method;
     uint64_t in_order, compared; /* lines that it has got under each id */
     bool lost_some, consumed_some, has_other_backup;
+    bool is_first_into_source; /* it has got no restore, and may still hold the backup's own messages */
+    bool again;                /* compares for each subscription, and adds what consumers have settled */
     size_t subscriptions;
     struct held *held;
+    bool holds_some;     /* of the lines */
     bool holds_last;     /* the backup's last message, at its old offset */
     bool reused_offsets; /* a later message has an offset of the backup */
     uint64_t skipped;    /* Number of leading backup lines that need no restore. */
-    uint64_t read, absent, doubled;
+    uint64_t read, absent;
 };
 
 static uint64_t mix(uint64_t hash, const void *data, size_t size) {
@@ -116,17 +119,16 @@ static bool is_missing(struct missing_partition *p, const struct record *line) {
     bool skipped = p->read++ < p->skipped, retained = line->settled_count >= p->subscriptions;
     bool may_be_unsettled = retained && p->has_other_backup;
     bool held = match_held(p, line, retained) || (may_be_unsettled && match_held(p, line, false));
+    p->holds_some |= held;
     if (skipped || p->method == TAKE_NONE)
         return false;
-    p->doubled += held && p->method == TAKE_IN_ORDER;
     return !held || p->method == TAKE_IN_ORDER;
 }
 
 static bool filter_line(void *ctx, const struct record *line) {
     struct filter *f = ctx;
     struct missing_partition *p = &f->missing->partitions[line->partition];
-    bool by_subscription =
-        f->missing->again && p->method == TAKE_COMPARED && line->settled_count < p->subscriptions;
+    bool by_subscription = p->again && p->method == TAKE_COMPARED && line->settled_count < p->subscriptions;
     bool missing = is_missing(p, line);
     struct held *h = by_subscription ? held_find(p, fingerprint(&line->message, false)) : NULL;
     f->stopped = h ? !visit_for_lacking(f, h, line) : missing && !f->visit(f->ctx, line);
@@ -139,7 +141,7 @@ void missing_read(struct missing *m, saved_visit visit, void *ctx, mr_error *err
         m->partitions[i].read = 0;
         for (struct held *h = m->partitions[i].held; h; h = h->hh.next) {
             h->all.matched = 0;
-            for (size_t k = 0; m->again && k < m->partitions[i].subscriptions; k++)
+            for (size_t k = 0; m->partitions[i].again && k < m->partitions[i].subscriptions; k++)
                 h->unsettled[k].matched = 0;
         }
     }
@@ -188,18 +190,21 @@ static int note_held(void *ctx, const mr_peeked *message) {
     const struct saved_partition *saved = &m->saved->partitions[message->partition];
     const mr_publication content = record_publication(message);
     bool scheduled = state_is(message->state, STATE_SCHEDULED);
+    bool is_newer = !m->saved->scheduled_lines && (scheduled || message->offset >= saved->end);
+    if (p->is_first_into_source && is_newer) /* equal content does not make it the saved message */
+        return 0;
     /* a planned subscription will begin after all that has an offset */
     size_t holders =
         scheduled || !p->subscriptions ? p->subscriptions : p->subscriptions - json_array_size(m->planned);
     uint64_t print = fingerprint(&content, message->settled_count >= holders);
     struct held *h = held_find(p, print);
     if (!h) {
-        h = xcalloc(1, sizeof *h + (m->again ? p->subscriptions : 0) * sizeof *h->unsettled);
+        h = xcalloc(1, sizeof *h + (p->again ? p->subscriptions : 0) * sizeof *h->unsettled);
         h->fingerprint = print;
         HASH_ADD(hh, p->held, fingerprint, sizeof print, h);
     }
     h->all.count++;
-    for (size_t i = 0; m->again && i < holders; i++)
+    for (size_t i = 0; p->again && i < holders; i++)
         h->unsettled[i].count +=
             !is_among(subscription_name(m, message->partition, i), message->settled, message->settled_count);
     if (!scheduled && message->offset < saved->end) {
@@ -226,6 +231,10 @@ static void choose_by_counts(const struct missing *m, struct missing_partition *
         p->method = TAKE_COMPARED;
     if (!rechecks)
         p->skipped = MIN(p->in_order, saved->early_lines);
+    p->is_first_into_source = m->chosen && is_source(m) && !stored && p->method == TAKE_IN_ORDER;
+    p->again = m->again || p->is_first_into_source;
+    if (p->is_first_into_source)
+        p->method = TAKE_COMPARED;
 }
 
 /* A partition of the backup's mailbox, in a cluster that may have been recovered since. A new cluster often
@@ -234,10 +243,6 @@ static bool may_have_survived(const struct missing *m, const struct missing_part
     return !m->chosen && m->live && m->live->id == m->saved->id && m->live->cluster_id != m->saved->cluster &&
            p->method != TAKE_NONE && !p->in_order && !p->compared &&
            (is_source(m) || has_had_messages(m->live->partitions[p - m->partitions]));
-}
-
-static bool may_double(const struct missing *m, const struct missing_partition *p) {
-    return m->chosen && is_source(m) && p->method == TAKE_IN_ORDER;
 }
 
 static void read_live(struct missing *m, mr_error *error) {
@@ -270,10 +275,13 @@ static bool count_absent(void *ctx, const struct record *line) {
 static void conclude(struct missing *m, struct missing_partition *p, const struct saved_partition *saved) {
     uint64_t stored = p->in_order + p->compared, doubtful = 0;
     uint64_t never_stored = saved->lines > stored ? saved->lines - stored : 0;
-    bool may_be_consumed = p->method == TAKE_COMPARED && p->consumed_some && !m->again;
+    bool may_be_consumed = p->method == TAKE_COMPARED && p->consumed_some && !p->again;
     /* what consumers have settled in the backup's own mailbox is asked for, but only once */
-    bool counts_mislead = is_source(m) ? p->has_other_backup && stored : p->has_other_backup;
-    if (may_be_consumed && counts_mislead) {
+    bool left_out_held = p->has_other_backup || !p->in_order;
+    bool counts_mislead = is_source(m) ? stored && left_out_held : p->has_other_backup;
+    if (p->is_first_into_source && !p->holds_some) { /* a repeat can then go on by the count */
+        p->method = TAKE_IN_ORDER;
+    } else if (may_be_consumed && counts_mislead) {
         doubtful = p->absent;
         p->method = TAKE_NONE;
     } else if (may_be_consumed && p->absent > never_stored) {
@@ -285,7 +293,6 @@ static void conclude(struct missing *m, struct missing_partition *p, const struc
         p->absent = p->method == TAKE_IN_ORDER ? never_stored : 0;
     m->count += p->absent;
     m->doubtful += doubtful;
-    m->doubled += may_double(m, p) ? p->doubled : 0;
     if (p->has_other_backup && !is_source(m))
         stored = saved->lines - doubtful;
     m->known += MIN(stored, saved->lines - p->absent);
@@ -312,12 +319,12 @@ void missing_find(struct missing *m, const uint8_t backup[MR_BACKUP_ID_BYTES], m
         if (m->live && s->partitions[i].lines)
             ask_partition(m, i, error);
         choose_by_counts(m, p, &s->partitions[i]);
-        needs_live |= p->method == TAKE_COMPARED || may_have_survived(m, p) || may_double(m, p);
+        needs_live |= p->method == TAKE_COMPARED || may_have_survived(m, p);
     }
     if (needs_live && m->live && !error->code)
         read_live(m, error);
     for (uint32_t i = 0; i < s->partitions_count; i++)
-        compares |= m->partitions[i].method == TAKE_COMPARED || may_double(m, &m->partitions[i]);
+        compares |= m->partitions[i].method == TAKE_COMPARED;
     if (compares && !error->code)
         missing_read(m, count_absent, m, error);
     for (uint32_t i = 0; i < s->partitions_count && !error->code; i++)

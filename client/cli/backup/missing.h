@@ -5,7 +5,8 @@
  * A partition remembers how many lines it has got under the backup's id, so a repeat usually goes on after
  * those. That count says too little once lines were skipped or messages were dropped. Then the lines are
  * compared with the messages that the partition holds, and the missing ones are stored under a second id.
- * So they are if the partition has got lines of another backup, which may have had the same messages.
+ * So they are if the partition has got lines of another backup, which may have had the same messages, or
+ * if it is the backup's own and still holds some lines.
  */
 #ifndef MAILROOM_CLI_BACKUP_MISSING_H
 #define MAILROOM_CLI_BACKUP_MISSING_H
@@ -23,7 +24,6 @@ struct missing {
     uint64_t count;
     uint64_t known;    /* lines that an earlier attempt has stored */
     uint64_t doubtful; /* lines that were either consumed or lost since then */
-    uint64_t doubled;  /* of `count`: lines that the backup's own mailbox still holds */
     bool survived;     /* some partitions are left alone */
     struct missing_partition *partitions;
     mr_restore *in_order, *compared, *of_all;

@@ -175,7 +175,6 @@ static bool overlaps(const struct target *t) {
 /* Takes ownership of `live`, which may be NULL. */
 static void mailbox_begin(struct restore *r, struct target *t, const mr_mailbox_info *live) {
     const char *name = t->saved.name;
-    char text[COUNTED_BYTES];
     struct storing *s = &r->storing[r->begun % STORING_MAX];
     struct missing *m = &s->missing;
     mr_error *error = &s->error;
@@ -188,9 +187,6 @@ static void mailbox_begin(struct restore *r, struct target *t, const mr_mailbox_
         restore_guard_reserve(&r->guard, m, r->rest_ms, error);
     s->stores = m->count && !error->code && may_store(r, m, error);
     restore_guard_settle(&r->guard, s->stores);
-    if (s->stores && m->doubled)
-        cli_warn(r->cli, "mailbox %s: this doubles %s that it still holds; --again adds only what it lacks",
-                 name, counted((int64_t)m->doubled, "message", text));
     t->began_ms = now_ms();
     t->lost_before = count_lost(m->live);
     if (s->stores && !r->dry_run)

@@ -118,9 +118,14 @@ class OneNode(harness.Case):
         self.assertEqual(waiting(self.cluster, 'q'), live + saved)
 
     def test_a_history_without_subscriptions_keeps_its_room(self):
-        self.define('{q: {no-default: true, retain: 10KiB}}')
+        history = '{q: {no-default: true, retain: 10KiB}}'
+        self.define(history)
         publish(self.cluster, 'q', 8, padding='.' * 1000)
         self.back_up_and_delete()
+        self.assertEqual(self.restore('--mailbox q')['restored'], 0)
+        self.cluster.cli('mailbox delete q')
+        self.define(history)
+        publish(self.cluster, 'q', 8, padding='.' * 1000)
         self.refused('left out.*retain', '--mailbox q')
 
     def test_dead_letters_push_nothing_out_just_after_the_restore(self):
@@ -271,13 +276,40 @@ class OneNode(harness.Case):
         harness.until(lambda: len(waiting(self.cluster, 'q')) == 4)
         self.assertEqual(self.restore()['restored'], 2)
 
-    def test_doubling_is_announced_and_not_advised(self):
+    def test_a_mailbox_gets_back_only_the_messages_that_it_no_longer_holds(self):
+        self.define('{q: }')
+        saved = publish(self.cluster, 'q', 4)
+        self.back_up_and_delete()
+        consume(self.cluster, 'q', 1)
+        self.assertEqual([self.restore('--mailbox q' + more)['restored'] for more in (' --dry-run', '', '')], [1, 1, 0])
+        self.assertCountEqual(waiting(self.cluster, 'q'), saved)
+        consume(self.cluster, 'q', 2)
+        self.refused('lacks 2 messages.*--again', '--mailbox q')
+
+    def test_only_the_subscription_that_lacks_messages_gets_them_back(self):
+        self.define('{q: {subscriptions: {default: , audit: }}}')
+        publish(self.cluster, 'q', 3)
+        self.back_up_and_delete()
+        self.cluster.cli('consume q --subscription audit --count 3')
+        self.restore('--mailbox q')
+        for name in ('default', 'audit'):
+            lines = self.cluster.cli(f'consume q --subscription {name} --wait 300ms').stdout.splitlines()
+            self.assertEqual(len(lines), 3, name)
+
+    def test_equal_later_messages_do_not_stand_for_purged_ones(self):
+        self.define('{q: }')
+        publish(self.cluster, 'q', 2)
+        self.back_up_and_delete()
+        self.cluster.cli('mailbox purge q')
+        publish(self.cluster, 'q', 2)
+        self.assertEqual(self.restore('--mailbox q')['restored'], 2)
+
+    def test_a_full_restore_advises_how_to_add_to_a_mailbox(self):
         self.define('{q: {expires: 1h}}')
         saved = publish(self.cluster, 'q', 4)
         self.back_up_and_delete()
         consume(self.cluster, 'q', 1)
         self.assertIn('--mailbox NAME --again', self.cluster.cli('restore', self.name).stdout)
-        self.assertIn('doubles 3 messages', self.warnings('--mailbox q --dry-run'))
         self.assertIn('a repeat after that stores', self.warnings('--mailbox q --again'))
         self.assertCountEqual(waiting(self.cluster, 'q'), saved)
 
