@@ -263,10 +263,20 @@ class Streams(harness.Case):
         with self.assertRaisesRegex(LinkDetached, 'not-found'):
             link.receive()
 
-    def test_a_position_without_its_stream_is_a_queue_with_a_warning(self):
-        self.channel.queue_declare('later/billing', durable=True, arguments={OFFSET: 'first'})
-        self.channel.queue_declare('later/billing', passive=True)
-        harness.until(lambda: 'declare the stream first' in self.cluster.nodes[0].log(), 'the warning')
+    def test_a_position_without_its_stream_is_refused_until_the_stream_exists(self):
+        position = {'durable': True, 'arguments': {OFFSET: 'first'}}
+        with self.assertRaisesRegex(ChannelClosedByBroker, '404.*declare the stream first'):
+            self.channel.connection.channel().queue_declare('later/billing', **position)
+        self.channel.queue_declare('later', durable=True, arguments={'x-queue-type': 'stream'})
+        self.channel.basic_publish('', 'later', b'early')
+        self.channel.queue_declare('later/billing', **position)
+        self.assertEqual(self.cluster.cli('consume later --subscription billing --count 1').stdout, 'early\n')
+
+    def test_a_slash_or_a_position_alone_is_an_ordinary_queue(self):
+        for name, arguments in (('orders/eu', {}), ('orders-eu', {OFFSET: 'first'})):
+            self.channel.queue_declare(name, durable=True, arguments=arguments)
+            self.channel.basic_publish('', name, b'order')
+            self.assertEqual(self.channel.basic_get(name)[2], b'order')
 
     def test_a_subscription_remembers_its_position(self):
         self.fill(6)
