@@ -22,7 +22,7 @@ const mr_settings *info_settings(struct info *info, const struct mailbox_setting
 const char *info_json(struct info *info, struct arguments table);
 
 /* temporary.c: mr_temporary_open that keeps the arguments. `settings` may be NULL. */
-int temporary_open(mr_client *client, const char *name, const struct mailbox_settings *settings,
+int temporary_open(mr_client *client, const char *name, const struct settings_request *settings,
                    const char *arguments, int64_t timeout_ms, mr_temporary **temporary, mr_error *error);
 
 /* Visits all messages of the hold that `what` names. */

@@ -117,10 +117,9 @@ int mailbox_ensure(mr_client *c, const char *mailbox, const struct settings_requ
 
 int mr_mailbox_ensure(mr_client *c, const char *mailbox, const mr_settings *settings, int64_t timeout_ms,
                       mr_error *error) {
-    struct mailbox_settings values;
-    int code = settings_take(settings, NULL, &values, error);
+    struct settings_request wanted;
+    int code = settings_take_request(settings, &wanted, error);
     if (code != MR_OK)
         return code;
-    const struct settings_request wanted = request_of_values(&values);
     return mailbox_ensure(c, mailbox, settings ? &wanted : NULL, timeout_ms, error);
 }

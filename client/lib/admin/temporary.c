@@ -17,12 +17,12 @@ struct creation { /* of a temporary mailbox */
     struct callback callback; /* of mr_temporary_open_async */
 };
 
-static int creation_prepare(mr_client *c, const char *name, const struct mailbox_settings *settings,
+static int creation_prepare(mr_client *c, const char *name, const struct settings_request *settings,
                             struct creation *out, mr_error *error) {
     struct err_detail detail;
     int code = MR_OK;
     if (settings) {
-        out->settings = settings_to_send(settings);
+        out->settings = settings_to_send(&settings->values);
     } else {
         settings_default(&out->settings);
         out->settings.durability = DURABILITY_WRITTEN;
@@ -46,6 +46,7 @@ static int creation_prepare(mr_client *c, const char *name, const struct mailbox
     mr__mailbox_create__init(&out->request);
     out->request.name = out->name;
     out->request.settings = &out->wire;
+    out->request.named = settings ? settings->named & SETTING_BIT(ack_timeout) : 0;
     if (session_node) {
         out->request.owner_node = (char *)session_node;
         out->request.owner_run = session_token;
@@ -53,7 +54,7 @@ static int creation_prepare(mr_client *c, const char *name, const struct mailbox
     return MR_OK;
 }
 
-int temporary_open(mr_client *client, const char *name, const struct mailbox_settings *settings,
+int temporary_open(mr_client *client, const char *name, const struct settings_request *settings,
                    const char *arguments, int64_t timeout_ms, mr_temporary **temporary, mr_error *error) {
     struct creation creation;
     usec_t deadline;
@@ -99,12 +100,12 @@ static void on_created(mr_client *c, const struct waiter *result) {
 
 int mr_temporary_open_async(mr_client *client, const char *name, const mr_settings *settings,
                             int64_t timeout_ms, mr_owned owned, void *ctx, mr_error *error) {
-    struct mailbox_settings s;
+    struct settings_request s;
     struct creation *creation = xmalloc(sizeof *creation);
     creation->callback = (struct callback){.owned = owned, .ctx = ctx};
     int code = client_async_start(client, timeout_ms, &creation->callback, error);
     if (code == MR_OK)
-        code = settings_take(settings, NULL, &s, error);
+        code = settings_take_request(settings, &s, error);
     if (code == MR_OK)
         code = creation_prepare(client, name, settings ? &s : NULL, creation, error);
     if (code == MR_OK)

@@ -33,7 +33,8 @@ static inline void settings_to_public(const struct mailbox_settings *in, mr_sett
     out->no_default = in->stream ? MR_STREAM : in->no_default;
 }
 
-/* `in` may be NULL, or the shorter struct of an earlier release: missing settings get their defaults. */
+/* `in` may be NULL, or the shorter struct of an earlier release: missing settings get their defaults, and
+ * so does an ack timeout of 0. */
 static inline enum err settings_from_public(const mr_settings *in, struct mailbox_settings *out,
                                             struct err_detail *detail) {
     settings_default(out);
@@ -48,7 +49,8 @@ static inline enum err settings_from_public(const mr_settings *in, struct mailbo
             uint64_t value = setting_get(in, place);
             if (row->type == SETTING_DURATION && value > INT64_MAX / 1000)
                 return err_set(detail, ERR_INVALID, "%s_ms is negative or too large", row->name);
-            setting_put(out, row->place, row->type == SETTING_DURATION ? value * 1000 : value);
+            if (value || setting_bit(row) != SETTING_BIT(ack_timeout))
+                setting_put(out, row->place, row->type == SETTING_DURATION ? value * 1000 : value);
         } else if (!setting_put_text(out, row->place, setting_text(in, place))) {
             return err_set(detail, ERR_INVALID, "%s is longer than %zu bytes", row->name, place.size - 1);
         }

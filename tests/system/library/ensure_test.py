@@ -45,6 +45,11 @@ class Ensure(harness.Case):
     def shown(self, name=None):
         return self.cluster.json('mailbox show', name or self.name)
 
+    def test_any_ack_timeout_in_the_struct_is_a_choice(self):
+        for kind, timeout_ms in (('30s', 30_000), (5, 1_800_000)):
+            name = f'{self.name}-{kind}'
+            self.assertEqual((self.ensure(kind, name), self.shown(name)['ack_timeout_ms']), ('OK', timeout_ms))
+
     def test_settings_apply_only_to_a_missing_mailbox(self):
         self.assertEqual((self.ensure(5), self.shown()['max_messages']), ('OK', 5))
         self.do('mailbox update @ --max-messages 7')

@@ -64,7 +64,7 @@ Test(codes, the_default_settings_are_those_of_the_broker) {
     settings_default(&d);
     mr_settings_init(&s);
     cr_assert(s.struct_size == sizeof s && s.partitions == d.partitions && s.replicas == d.replicas);
-    cr_assert(s.ack_timeout_ms == d.ack_timeout / USEC_MS && s.durability == (int)d.durability);
+    cr_assert(s.ack_timeout_ms == 0 && s.durability == (int)d.durability);
     cr_assert(mr_dispatch_parse("exclusive") == MR_DISPATCH_EXCLUSIVE && mr_dispatch_parse("x") == -1);
     cr_assert(strcmp(mr_route_name(MR_ROUTE_LEAST_LOADED), "least-loaded") == 0);
 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-/* usage: ensures MAILBOX any|stream|MAX_MESSAGES: prints the result of mr_mailbox_ensure. It connects first,
- * and makes the call at the end of its input. */
+/* usage: ensures MAILBOX any|stream|30s|MAX_MESSAGES: prints the result of mr_mailbox_ensure. It connects
+ * first, and makes the call at the end of its input. */
 #include <mailroom.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -16,7 +16,10 @@ int main(int argc, char **argv) {
         mr_settings_init_stream(&settings);
     else
         mr_settings_init(&settings);
-    settings.max_messages = strtoull(argv[2], NULL, 10);
+    if (strcmp(argv[2], "30s") == 0)
+        settings.ack_timeout_ms = 30000;
+    else
+        settings.max_messages = strtoull(argv[2], NULL, 10);
     mr_client_wait(client, 60000, NULL);
     puts("connected");
     fflush(stdout);
