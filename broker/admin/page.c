@@ -3,7 +3,8 @@
 
 #include <string.h>
 
-const struct page_file *page_find(const char *path) {
+/* NULL: there is no such file. */
+static const struct page_file *page_find(const char *path) {
     for (const struct page_file *f = page_files; f->path; f++)
         if (strcmp(f->path, path) == 0)
             return f;

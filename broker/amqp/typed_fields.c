@@ -37,10 +37,7 @@ static bool take_room(struct field_room *room, size_t bytes) {
 }
 
 uint64_t field_bits_of(const struct amqp_value *v) {
-    uint64_t bits = 0;
-    for (size_t i = 0; i < v->size; i++)
-        bits = bits << 8 | v->data[i];
-    return bits;
+    return big_endian(v->data, v->size);
 }
 
 static amqp_bytes_t text_of(const char *prefix, const struct amqp_value *v, amqp_pool_t *pool) {

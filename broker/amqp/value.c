@@ -10,7 +10,7 @@
 
 enum { DEPTH_MAX = 4 /* described values inside each other */ };
 
-static uint64_t big_endian(const uint8_t *p, size_t size) {
+uint64_t big_endian(const uint8_t *p, size_t size) {
     uint64_t v = 0;
     for (size_t i = 0; i < size; i++)
         v = v << 8 | p[i];

@@ -94,6 +94,7 @@ size_t amqp_begin(struct encoder *e, uint8_t kind);
 size_t amqp_begin_element(struct encoder *e);
 void amqp_end(struct encoder *e, size_t begun, uint32_t count);
 
+uint64_t big_endian(const uint8_t *p, size_t size);
 bool amqp_is_utf8(const void *data, size_t size);
 bool amqp_text_equals(const void *data, size_t size, const char *expected);
 

@@ -15,8 +15,9 @@ bool claims_are_optional(const struct metadata *m, const struct metadata_partiti
     return set->count >= metadata_replicas(m, &metadata_mailbox(m, p->mailbox)->settings);
 }
 
-bool claims_is_successor(const struct usage *u, const struct metadata_partition *p,
-                         const struct node_info *n) {
+/* Whether the node takes the place of one of the partition's replicas: see shard/core/intake.h. */
+static bool claims_is_successor(const struct usage *u, const struct metadata_partition *p,
+                                const struct node_info *n) {
     for (uint32_t i = 0; i < n->shards_count; i++) {
         const struct predecessors *all = &usage_of_shard(u, n->shards[i])->predecessors;
         for (size_t k = 0; k < all->count; k++)

@@ -8,9 +8,6 @@
 /* Whether new replicas of the partition would come from a rebuild or from balancing. False: an operator has
  * ordered them, with a drain, a removal, a switch or a higher number of replicas. */
 bool claims_are_optional(const struct metadata *m, const struct metadata_partition *p);
-/* Whether the node takes the place of one of the partition's replicas: see shard/core/intake.h. */
-bool claims_is_successor(const struct usage *u, const struct metadata_partition *p,
-                         const struct node_info *n);
 /* The claim of a new replica on this node. `u` may be NULL. */
 enum room_claim claim_of(const struct usage *u, const struct metadata *m, const struct metadata_partition *p,
                          const struct node_info *n);

@@ -428,7 +428,8 @@ void control_view_away(struct control *c, struct placement_view *v, usec_t now) 
     view_site(c, v, true, now);
 }
 
-void control_view(struct control *c, struct placement_view *v, usec_t now) {
+/* The caller frees v->nodes. */
+static void control_view(struct control *c, struct placement_view *v, usec_t now) {
     view_site(c, v, false, now);
     struct op *op;
     DL_FOREACH(c->ops, op) {

@@ -27,7 +27,6 @@ enum { VOTES_MAX = 2 * REPLICA_SET_MAX + 1 };
 
 struct vote {
     member_t member;
-    bool sent;
     bool granted;
     bool damaged;
     bool tail_suspect; /* granted, but the end of its log may be lost (replica.h) */
@@ -359,8 +358,7 @@ void change_propose_learners(struct control *c, struct watch *w, const struct re
 member_t change_best(const struct control *c, const struct metadata_partition *p, member_t except);
 void control_plan(struct control *c, usec_t now, struct control_effects *fx);
 void control_send_drops(struct control *c, usec_t now, struct control_effects *fx);
-void control_view(struct control *c, struct placement_view *v, usec_t now); /* free v->nodes */
-void control_view_away(struct control *c, struct placement_view *v, usec_t now);
+void control_view_away(struct control *c, struct placement_view *v, usec_t now); /* free v->nodes */
 
 /* ---- control_learners.c ---- */
 /* Whether the record should keep learners that no operation waits for. */

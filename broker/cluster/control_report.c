@@ -4,11 +4,11 @@
  * so their changes are reported together.
  */
 #include <inttypes.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "base/counters.h"
+#include "base/text.h"
 #include "base/xalloc.h"
 #include "cluster/control_private.h"
 #include "model/queue_names.h"
@@ -28,10 +28,7 @@ void control_event(struct control *c, struct control_effects *fx, enum log_level
     struct control_note *n = xcalloc(1, sizeof *n);
     *n = (struct control_note){.level = level, .event = event, .cause = format};
     snprintf(n->subject, sizeof n->subject, "%s", subject);
-    va_list args;
-    va_start(args, format);
-    vsnprintf(n->text, sizeof n->text, format, args);
-    va_end(args);
+    TEXT_FORMAT(n->text, sizeof n->text, format);
     control_effect_add(fx, CONTROL_SAY, 0, 0)->note = n;
 }
 

@@ -43,7 +43,6 @@ static bool leader_first(const struct op *op) {
 static void vote_request(struct op *op, struct vote *a, struct control_effects *fx) {
     if (leader_first(op) && a->member != op->from)
         return;
-    a->sent = true;
     struct control_effect *e = control_effect_add(fx, CONTROL_SEND_SEAL, a->member, op->watch->partition);
     e->save = op->save;
     e->if_empty = op->if_empty;

@@ -7,6 +7,7 @@
 #include <uthash.h>
 
 #include "base/check.h"
+#include "base/hash.h"
 #include "base/xalloc.h"
 #include "config/failure_times.h"
 #include "model/status/states.h"
@@ -96,11 +97,7 @@ void detector_free(struct detector *d) {
     struct process *p, *next;
     HASH_ITER(hh, d->processes, p, next)
     process_free(d, p);
-    struct node *n, *following;
-    HASH_ITER(hh, d->nodes, n, following) {
-        HASH_DEL(d->nodes, n);
-        free(n);
-    }
+    HASH_FREE_ALL(d->nodes, free);
     free(d);
 }
 

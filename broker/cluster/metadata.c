@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/check.h"
+#include "base/hash.h"
 #include "base/search.h"
 #include "base/xalloc.h"
 #include "cluster/metadata_private.h"
@@ -22,39 +23,15 @@ static void mailbox_slot_free(struct mailbox_slot *s) {
     free(s);
 }
 
-static void members_clear(struct metadata *m) {
-    struct member_slot *s, *next;
-    HASH_ITER(hh, m->members, s, next) {
-        HASH_DEL(m->members, s);
-        free(s);
-    }
-}
-
-static void loads_clear(struct metadata *m) {
-    struct member_load *l, *next;
-    HASH_ITER(hh, m->loads, l, next) {
-        HASH_DEL(m->loads, l);
-        free(l);
-    }
-}
-
-static void dead_letters_clear(struct metadata *m) {
-    struct dead_letter_slot *s, *next;
-    HASH_ITER(hh, m->dead_letters, s, next) {
-        HASH_DEL(m->dead_letters, s);
-        free(s);
-    }
-}
-
 void metadata_clear(struct metadata *m) {
     HASH_CLEAR(hh, m->names);
     for (size_t i = 0; i < m->mailboxes_count; i++)
         mailbox_slot_free(m->mailboxes[i]);
     for (size_t i = 0; i < m->partitions_count; i++)
         free(m->partitions[i]);
-    members_clear(m);
-    loads_clear(m);
-    dead_letters_clear(m);
+    HASH_FREE_ALL(m->members, free);
+    HASH_FREE_ALL(m->loads, free);
+    HASH_FREE_ALL(m->dead_letters, free);
     free(m->nodes);
     free(m->mailboxes);
     free(m->partitions);
@@ -218,7 +195,7 @@ static void member_add(struct metadata *m, member_t member, size_t node, int sha
 }
 
 void metadata_index_members(struct metadata *m) {
-    members_clear(m);
+    HASH_FREE_ALL(m->members, free);
     for (size_t i = 0; i < m->nodes_count; i++) {
         const struct metadata_node *n = &m->nodes[i];
         if (n->state == NODE_LEFT)

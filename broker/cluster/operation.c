@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cluster/operation.h"
 
-#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 
+#include "base/text.h"
 #include "cluster/control.h"
 #include "cluster/faults.h"
 #include "cluster/sites.h"
@@ -20,10 +20,7 @@ const char *operation_state_name(enum operation_state s) {
 static void set(struct operation *out, enum operation_state state, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 static void set(struct operation *out, enum operation_state state, const char *format, ...) {
-    va_list args;
-    va_start(args, format);
-    vsnprintf(out->text, sizeof out->text, format, args);
-    va_end(args);
+    TEXT_FORMAT(out->text, sizeof out->text, format);
     out->state = state;
 }
 

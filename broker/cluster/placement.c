@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/check.h"
+#include "base/rng.h"
 #include "base/xalloc.h"
 #include "cluster/placement_private.h"
 #include "cluster/sites.h"
@@ -64,10 +65,7 @@ void placement_view_fill(struct placement_view *v, const struct metadata *m) {
 
 /* A hash as the last tie-breaker, so that equal nodes alternate. */
 static uint64_t mix(uint64_t a, uint64_t b) {
-    uint64_t z = (a ^ b * 0x9E3779B97F4A7C15u) + 0x9E3779B97F4A7C15u;
-    z = (z ^ (z >> 30)) * 0xBF58476D1CE4E5B9u;
-    z = (z ^ (z >> 27)) * 0x94D049BB133111EBu;
-    return z ^ (z >> 31);
+    return rng_next(&(struct rng){a ^ b * 0x9E3779B97F4A7C15u});
 }
 
 /* The shard with the fewest replicas, preferably one that is up. -1: none is up, and `down_too` is false. */

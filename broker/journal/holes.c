@@ -111,7 +111,7 @@ bool journal_write_again(struct journal *j, const struct journal_location *entry
     if (epoch != entry->epoch)
         return false;
     struct record copy = {.kind = RECORD_MOVED, .type = entry->type, .epoch = epoch, .index = entry->index};
-    struct position to = journal_put(j, p, &copy, NULL, 0, body && body->size ? body : NULL);
+    struct position to = journal_put(j, p, &copy, body && body->size ? body : NULL);
     struct position from = {slot->segment, slot->offset};
     j->statistics.holes_closed += slot_is_hole(slot);
     slot_lend(&j->state, slot, false);

@@ -77,8 +77,7 @@ struct journal {
 };
 
 /* Write a record about p that exists nowhere else. */
-struct position journal_put(struct journal *j, struct partition *p, struct record *r, const void *prefix,
-                            size_t prefix_size, struct body *body);
+struct position journal_put(struct journal *j, struct partition *p, struct record *r, struct body *body);
 /* Logs "journal FILE: TEXT", unless the owner has its own executor. Segment 0: the folder. */
 void journal_say(const struct journal *j, enum log_level level, uint32_t segment, const char *format, ...)
     __attribute__((format(printf, 4, 5)));

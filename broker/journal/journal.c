@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "journal/journal.h"
 
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
@@ -9,6 +8,7 @@
 #include "base/check.h"
 #include "base/crc.h"
 #include "base/log.h"
+#include "base/text.h"
 #include "base/xalloc.h"
 #include "journal/holes.h"
 #include "journal/internal.h"
@@ -20,12 +20,9 @@ static void exit_on_disk_error(void *ctx, const char *text) {
 
 void journal_say(const struct journal *j, enum log_level level, uint32_t segment, const char *format, ...) {
     char text[ERR_DETAIL_BYTES], name[32], path[STORE_PATH_BYTES_MAX];
-    va_list args;
     if (!j->thread)
         return;
-    va_start(args, format);
-    vsnprintf(text, sizeof text, format, args);
-    va_end(args);
+    TEXT_FORMAT(text, sizeof text, format);
     store_name(segment, name);
     store_path(&j->store, name, path);
     log_event(level, EVENT_DAMAGE, j->store.folder, "journal %s: %s", segment ? path : j->store.folder, text);

@@ -335,7 +335,7 @@ static void remove_segment(struct journal *j, uint32_t number) {
     }
     xgrow(&j->leaving, &j->leaving_capacity, j->leaving_count + 1, sizeof *j->leaving);
     j->leaving[j->leaving_count++] = (struct leaving){g, j->state.ticket};
-    writer_add(&j->writer, &(struct record){.kind = RECORD_REMOVED, .index = number}, NULL, 0, NULL);
+    writer_add(&j->writer, &(struct record){.kind = RECORD_REMOVED, .index = number}, NULL);
     if (number == j->victim)
         victim_clear(j);
 }

@@ -125,7 +125,7 @@ static size_t copy_record(struct journal *j, const struct segment *g, const stru
                           .type = slot->type,
                           .epoch = item->record.epoch,
                           .index = item->record.index};
-    struct position to = journal_put(j, p, &copy, NULL, 0, body->size ? body : NULL);
+    struct position to = journal_put(j, p, &copy, body->size ? body : NULL);
     reclaim_move_slots(j, p, copy.index, from, slot_of(&j->state, to, &copy));
     body_drop(body);
     if (!(old.flags & SLOT_JOINED))

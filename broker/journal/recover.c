@@ -131,7 +131,7 @@ static uint32_t copy_item(struct recover *r, const struct recover_file *f, const
             record.tail_offset = tail_offset;
             put_u32(body->data, tail_offset);
         }
-        now = writer_add(r->writer, &record, NULL, 0, body);
+        now = writer_add(r->writer, &record, body);
         replay_record(&r->replay, &record, SCAN_RECORD, from, now);
     } else {
         /* it could be read before: the disk is unreliable */
@@ -167,7 +167,7 @@ static void write_damage(struct recover *r) {
                                 .flags = p->promise_lost ? DAMAGE_FLAG_PROMISE_LOST : 0,
                                 .partition = p->id,
                                 .index = p->damaged_from};
-        writer_add(r->writer, &record, NULL, 0, NULL);
+        writer_add(r->writer, &record, NULL);
         segment_note(segment_head(r->writer->state), p);
     }
 }

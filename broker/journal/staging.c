@@ -67,7 +67,7 @@ void journal_write_staged(struct journal *j, const struct journal_location *batc
     CHECK(slot && !slot->segment && slot->bytes == body->size);
     struct record r = {
         .kind = RECORD_STAGED, .type = batch->type, .epoch = batch->epoch, .index = batch->index};
-    struct position at = journal_put(j, p, &r, NULL, 0, body);
+    struct position at = journal_put(j, p, &r, body);
     slot->flags = SLOT_CHECKED;
     slot_move(&j->state, slot, slot_of(&j->state, at, &r));
     p->staging.missing--;

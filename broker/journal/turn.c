@@ -226,12 +226,9 @@ void writer_prepare_sharing(struct writer *w, uint64_t space) {
     rotate(w, space);
 }
 
-struct position writer_add(struct writer *w, struct record *r, const void *prefix, size_t prefix_size,
-                           struct body *body) {
-    struct record_part parts[] = {
-        {.data = prefix, .size = prefix_size},
-        {.data = body ? body->data : NULL, .size = body ? body->size : 0, .body = body}};
-    return writer_add_parts(w, r, parts, 2);
+struct position writer_add(struct writer *w, struct record *r, struct body *body) {
+    struct record_part part = {.data = body ? body->data : NULL, .size = body ? body->size : 0, .body = body};
+    return writer_add_parts(w, r, &part, 1);
 }
 
 struct position writer_add_parts(struct writer *w, struct record *r, const struct record_part *parts,

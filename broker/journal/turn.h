@@ -90,10 +90,9 @@ bool turn_empty(const struct turn *t);
 void writer_begin(struct writer *w, uint32_t number, uint32_t bytes, uint8_t origin);
 /* Write the SEGMENTS record: all segments except the head. */
 void writer_list(struct writer *w);
-/* Add a record and set r->bytes and r->body_crc. prefix and body may be NULL; prefix is copied, body
- * referenced. Starts a new segment if necessary. */
-struct position writer_add(struct writer *w, struct record *r, const void *prefix, size_t prefix_size,
-                           struct body *body);
+/* Add a record and set r->bytes and r->body_crc. body may be NULL, and is referenced.
+ * Starts a new segment if necessary. */
+struct position writer_add(struct writer *w, struct record *r, struct body *body);
 struct record_part {
     const void *data;
     size_t size;

@@ -10,10 +10,6 @@ enum {
     CHECKPOINTS_PERCENT = 50 /* the least threshold for a segment without entries */
 };
 
-static uint64_t beyond(uint64_t bytes, uint64_t mark) {
-    return bytes > mark ? bytes - mark : 0;
-}
-
 /* Headers and padding count, so that a segment of fresh copies is never worth copying again. */
 static uint64_t space_of(const struct segment *g, uint64_t bytes, uint64_t records) {
     uint64_t tails = MIN(records, g->tails_count);
@@ -30,13 +26,13 @@ uint64_t worth_held_space(const struct segment *g) {
 
 /* Copies would need framing too, and may leave up to half of their segment unused. */
 static uint64_t whole_space(const struct segment *g) {
-    return MAX(beyond(g->end, g->framing), g->bytes / 2);
+    return MAX(saturating_sub(g->end, g->framing), g->bytes / 2);
 }
 
 static uint64_t dead_space(const struct state *s) {
     uint64_t dead = 0;
     for (size_t i = 0; i + 1 < s->segments_count; i++)
-        dead += beyond(whole_space(s->segments[i]), worth_live_space(s->segments[i]));
+        dead += saturating_sub(whole_space(s->segments[i]), worth_live_space(s->segments[i]));
     return dead;
 }
 
@@ -44,8 +40,8 @@ static uint64_t dead_space(const struct state *s) {
  * the segment that the consumers of a backlog are just emptying. */
 unsigned worth_threshold(const struct journal *j) {
     uint64_t reserve = journal_reserve(j), space = journal_space(j);
-    uint64_t room = beyond(journal_full(j) ? MIN(space, reserve) : space, reserve / 4 * 3);
-    uint64_t half = beyond(atomic_load(&j->store.disk_bytes) / 2, reserve / 4 * 3);
+    uint64_t room = saturating_sub(journal_full(j) ? MIN(space, reserve) : space, reserve / 4 * 3);
+    uint64_t half = saturating_sub(atomic_load(&j->store.disk_bytes) / 2, reserve / 4 * 3);
     unsigned percent = WORTH_ROOMY_PERCENT;
     if (room < half) {
         uint64_t ample = MIN(half, AMPLE_PER_DEAD_BYTE * dead_space(&j->state));
@@ -64,7 +60,7 @@ bool worth_copies_fit(const struct journal *j, uint64_t bytes) {
 static uint64_t spare_space(const struct journal *j) {
     if (j->copies_into_reserve)
         return journal_writable(j) / 4 * 3 / j->journals;
-    return beyond(journal_space(j), journal_reserve(j) + journal_unmeasured(j)) / j->journals;
+    return saturating_sub(journal_space(j), journal_reserve(j) + journal_unmeasured(j)) / j->journals;
 }
 
 bool worth_copying(const struct journal *j, const struct segment *g, uint64_t needed, unsigned threshold) {
@@ -75,7 +71,7 @@ bool worth_copying(const struct journal *j, const struct segment *g, uint64_t ne
 }
 
 bool worth_can_wait(const struct journal *j, uint64_t bytes) {
-    uint64_t room = beyond(journal_space(j), STORE_TIGHT_RESERVES * journal_reserve(j)) / j->journals;
+    uint64_t room = saturating_sub(journal_space(j), STORE_TIGHT_RESERVES * journal_reserve(j)) / j->journals;
     return !j->compacting && !journal_full(j) && bytes < room / AMPLE_PER_DEAD_BYTE;
 }
 

@@ -7,11 +7,9 @@
 #include "base/xalloc.h"
 #include "journal/internal.h"
 
-struct position journal_put(struct journal *j, struct partition *p, struct record *r, const void *prefix,
-                            size_t prefix_size, struct body *body) {
+struct position journal_put(struct journal *j, struct partition *p, struct record *r, struct body *body) {
     r->partition = p->id;
-    struct position at =
-        body_tail(body) ? sharing_write(j, r, body) : writer_add(&j->writer, r, prefix, prefix_size, body);
+    struct position at = body_tail(body) ? sharing_write(j, r, body) : writer_add(&j->writer, r, body);
     if (record_states(r->kind))
         segment_note(segment_head(&j->state), p);
     else
@@ -25,7 +23,7 @@ static void write_entry(struct journal *j, uint64_t partition, struct record r, 
     CHECK(r.index == partition_last(p) + 1 && r.epoch >= partition_last_epoch(p));
     enum urgency before = j->writer.turn->urgency;
     bool is_promise = r.epoch > partition_last_epoch(p); /* as the first entry of an epoch is */
-    struct position at = journal_put(j, p, &r, NULL, 0, body);
+    struct position at = journal_put(j, p, &r, body);
     partition_append(&j->state, p, r.epoch, slot_of(&j->state, at, &r));
     p->dropped = false;
     if (!is_promise)
@@ -49,7 +47,7 @@ void journal_write_entry_late(struct journal *j, uint64_t partition, uint64_t ep
 /* The index is the promise's candidate (with its flag) or the boot. */
 static void put_promise(struct journal *j, struct partition *p, uint64_t index, uint8_t flags) {
     struct record r = {.kind = RECORD_PROMISE, .flags = flags, .epoch = p->promise, .index = index};
-    journal_put(j, p, &r, NULL, 0, NULL);
+    journal_put(j, p, &r, NULL);
 }
 
 void journal_write_promise(struct journal *j, uint64_t partition, uint64_t epoch, uint64_t candidate) {
@@ -71,7 +69,7 @@ void journal_write_truncate(struct journal *j, uint64_t partition, uint64_t afte
     CHECK(after_index >= p->base_index);
     if (after_index >= partition_last(p))
         return;
-    journal_put(j, p, &(struct record){.kind = RECORD_TRUNCATE, .index = after_index}, NULL, 0, NULL);
+    journal_put(j, p, &(struct record){.kind = RECORD_TRUNCATE, .index = after_index}, NULL);
     partition_truncate(&j->state, p, after_index);
 }
 
@@ -83,13 +81,13 @@ void journal_forget(struct journal *j, uint64_t partition) {
 
 static void write_damage(struct journal *j, struct partition *p) {
     uint8_t flags = p->promise_lost ? DAMAGE_FLAG_PROMISE_LOST : 0;
-    journal_put(j, p, &(struct record){.kind = RECORD_DAMAGE, .flags = flags, .index = p->damaged_from}, NULL,
-                0, NULL);
+    journal_put(j, p, &(struct record){.kind = RECORD_DAMAGE, .flags = flags, .index = p->damaged_from},
+                NULL);
 }
 
 void journal_put_drop(struct journal *j, struct partition *p) {
     struct record r = {.kind = RECORD_DROP, .epoch = p->promise};
-    p->listed = p->reset = journal_put(j, p, &r, NULL, 0, NULL);
+    p->listed = p->reset = journal_put(j, p, &r, NULL);
     p->ticket = j->state.ticket;
     if (p->damaged)
         write_damage(j, p);

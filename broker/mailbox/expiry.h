@@ -18,7 +18,6 @@ void expiry_stored(struct dispatcher *d, uint64_t first, uint64_t end);
 void expiry_returned(struct dispatcher *d, uint64_t first, uint64_t end);
 void expiry_revisit(struct dispatcher *d, const struct stored_batch *b, usec_t after); /* looks at it again */
 void expiry_restart(struct dispatcher *d); /* looks at all messages again */
-void expiry_arm(struct dispatcher *d);
 void on_ttl(struct dispatcher *d);
 size_t expiry_memory(const struct dispatcher *d);
 void expiry_free(struct dispatcher *d);

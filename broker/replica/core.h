@@ -346,10 +346,8 @@ void lead_commit(struct replica *r, usec_t now, struct replica_effects *fx);
 /* Repeat the reports that follow from the record. */
 void report_again(struct replica *r, usec_t now, struct replica_effects *fx);
 struct peer *lead_peer(const struct replica *r, member_t id);
-/* The value that a majority of the set has reached, from value(peer), and `own` for the leader. */
-uint64_t set_majority(const struct replica *r, const struct replica_set *set,
-                      uint64_t (*value)(const struct peer *peer), uint64_t own);
-/* The same for both sets while activating: the smaller one. */
+/* The value that a majority has reached, from value(peer), and `own` for the leader. While activating, this
+ * is the smaller value of the two sets. */
 uint64_t sets_majority(const struct replica *r, uint64_t (*value)(const struct peer *peer), uint64_t own);
 
 /* ---- pace.c, parts.c ---- */

@@ -123,8 +123,9 @@ static int descending(const void *a, const void *b) {
     return (x < y) - (x > y);
 }
 
-uint64_t set_majority(const struct replica *r, const struct replica_set *set,
-                      uint64_t (*value)(const struct peer *peer), uint64_t own) {
+/* The value that a majority of the set has reached, from value(peer), and `own` for the leader. */
+static uint64_t set_majority(const struct replica *r, const struct replica_set *set,
+                             uint64_t (*value)(const struct peer *peer), uint64_t own) {
     uint64_t values[REPLICA_SET_MAX] = {0};
     uint32_t count = set->count;
     if (set->count == 0)

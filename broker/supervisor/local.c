@@ -17,6 +17,7 @@
 #include <unistd.h>
 
 #include "base/log.h"
+#include "base/now.h"
 #include "model/status/states.h"
 #include "supervisor/spawn.h"
 #include "supervisor/supervisor_private.h"
@@ -142,9 +143,8 @@ static enum err follow(const struct config *c, const struct board *board, uint64
 
 enum err local_order(const struct config *config, unsigned kind, unsigned flags, FILE *progress,
                      struct err_detail *detail) {
-    struct control_message m = {.order = {.token = (uint64_t)supervisor_wall() ^ (uint64_t)getpid() << 40,
-                                          .kind = kind,
-                                          .flags = flags}};
+    struct control_message m = {
+        .order = {.token = (uint64_t)wall_us() ^ (uint64_t)getpid() << 40, .kind = kind, .flags = flags}};
     int fd = -1;
     enum err e = ask(config, &m, &fd, detail);
     void *board = e ? MAP_FAILED : mmap(NULL, sizeof(struct board), PROT_READ, MAP_SHARED, fd, 0);

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/now.h"
 #include "supervisor/log_writer.h"
 #include "supervisor/supervisor_private.h"
 
@@ -32,7 +33,7 @@ static void show_process(struct supervisor *s, unsigned i, struct board_process 
     p->pid = process->pid;
     p->restarts = c->restarts;
     if (p->instance != shown) /* also in another place of the board, after a move */
-        p->started = supervisor_wall() - (supervisor_now() - c->started_at);
+        p->started = wall_us() - (supervisor_now() - c->started_at);
 }
 
 void report_processes(struct supervisor *s) {

@@ -39,10 +39,6 @@ usec_t supervisor_now(void) {
     return clock_usec(CLOCK_BOOTTIME);
 }
 
-usec_t supervisor_wall(void) {
-    return clock_usec(CLOCK_REALTIME);
-}
-
 static const struct child_spec *spec_of(const struct supervisor *s, unsigned i) {
     return &s->o->children[i];
 }
@@ -232,7 +228,7 @@ static void bury(struct supervisor *s, const struct child_spec *spec, struct pro
                       .signal = o->exit.signalled ? o->exit.code : 0,
                       .exit_code = o->exit.signalled ? 0 : o->exit.code,
                       .in_period = o->in_period,
-                      .at = supervisor_wall(),
+                      .at = wall_us(),
                       .uptime = o->uptime,
                       .partition = o->exit.partition,
                       .crashes = o->crashes};
@@ -634,7 +630,7 @@ static void open_tree(struct supervisor *s) {
                              .restarts_max = o->restarts_max,
                              .period = o->period,
                              .watchdog = o->config->watchdog,
-                             .seed = (uint64_t)supervisor_wall() ^ (uint64_t)getpid() << 40};
+                             .seed = (uint64_t)wall_us() ^ (uint64_t)getpid() << 40};
     if (o->handover) {
         adopt_children(s, adopted);
         spec.adopted = adopted;

@@ -110,7 +110,6 @@ struct supervisor {
 #define SUPERVISOR_SETTLE_US (5 * USEC_S)
 
 usec_t supervisor_now(void);
-usec_t supervisor_wall(void); /* since 1970 */
 /* Child i does everything that its predecessor did (child_settled). */
 bool supervisor_settled(const struct supervisor *s, unsigned i);
 bool supervisor_has_child(const struct supervisor *s, pid_t pid); /* pid: not 0 */

@@ -26,6 +26,7 @@
 #include <unistd.h>
 
 #include "base/now.h"
+#include "base/text.h"
 #include "base/units.h"
 
 #define START_USEC (60 * USEC_S)
@@ -116,18 +117,14 @@ static int remove_entry(const char *path, const struct stat *status, int kind, s
 
 /* ---- the environment ---- */
 
-static bool starts_with(const char *text, const char *prefix) {
-    return strncmp(text, prefix, strlen(prefix)) == 0;
-}
-
 /* The other variables could lead the node into a real cluster, or to its files. */
 static bool is_inherited(const char *entry) {
     static const char *const sections[] = {"MAILROOMD_AMQP_", "MAILROOMD_FAILURE_", "MAILROOMD_LIMITS_",
                                            "MAILROOMD_LOG", "MAILROOMD_SANDBOX="};
     for (size_t i = 0; i < sizeof sections / sizeof *sections; i++)
-        if (starts_with(entry, sections[i]))
+        if (text_starts_with(entry, sections[i]))
             return true;
-    return !starts_with(entry, "MAILROOMD_") || !strchr(entry, '=');
+    return !text_starts_with(entry, "MAILROOMD_") || !strchr(entry, '=');
 }
 
 static void set_address(const char *variable, const char *scheme, unsigned port) {

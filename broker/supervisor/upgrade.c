@@ -19,7 +19,6 @@
 #include <fcntl.h>
 #include <limits.h>
 #include <signal.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -31,6 +30,7 @@
 
 #include "base/check.h"
 #include "base/log.h"
+#include "base/text.h"
 #include "model/status/states.h"
 #include "supervisor/libraries.h"
 #include "supervisor/log_writer.h"
@@ -61,10 +61,7 @@ static void report(struct supervisor *s, enum log_level level, const char *state
 static void set_text(struct supervisor *s, const char *format, ...) __attribute__((format(printf, 2, 3)));
 
 static void set_text(struct supervisor *s, const char *format, ...) {
-    va_list args;
-    va_start(args, format);
-    vsnprintf(s->upgrade.op.text, sizeof s->upgrade.op.text, format, args);
-    va_end(args);
+    TEXT_FORMAT(s->upgrade.op.text, sizeof s->upgrade.op.text, format);
 }
 
 static void close_files(struct upgrade *u) {

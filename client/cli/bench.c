@@ -73,7 +73,6 @@ struct consumer {
     mr_client *client;
     mr_consumer *consumer;
     usec_t ended; /* time of the last message */
-    bool failed;
     struct histogram latency;
 };
 
@@ -248,7 +247,6 @@ static void *consumer_main(void *arg) {
         }
         if (code != MR_ETIMEOUT) {
             note(b, &error);
-            k->failed = true;
             break;
         }
         usec_t silent = now_us() - quiet;
@@ -459,9 +457,7 @@ static int run(struct cli *cli, char **argv) {
     settings_args_init(&s);
     memcpy(args, own, sizeof own);
     settings_args_table(&s, args + OWN);
-    int code = args_parse(cli, args, argv, &p);
-    if (code == EXIT_DONE)
-        code = args_count(cli, &p, 2, 2, "publish|consume|both NAME");
+    int code = args_exactly(cli, args, argv, &p, 2, "publish|consume|both NAME");
     if (code == EXIT_DONE)
         code = bench_check(&b, &p);
     settings_args_apply(&s);

@@ -76,21 +76,17 @@ static bool check_messages(struct bench_guard *g, const char *subscription) {
 
 /* ---- limits that drop old messages ---- */
 
-static uint64_t left_of(uint64_t limit, uint64_t used) {
-    return limit > used ? limit - used : 0;
-}
-
 /* How many of the run's messages the partition surely takes before it drops one. UINT64_MAX: any number. */
 static uint64_t free_capacity(const struct bench_guard *g, const mr_settings *s, const mr_partition_info *p) {
     uint64_t count = UINT64_MAX, bytes = g->plan.size + OVERHEAD_BYTES_MAX;
     if (s->retain_bytes)
-        count = left_of(s->retain_bytes, MAX(p->bytes, p->disk_bytes)) / bytes;
+        count = saturating_sub(s->retain_bytes, MAX(p->bytes, p->disk_bytes)) / bytes;
     if (s->overflow != MR_OVERFLOW_DROP_OLDEST)
         return count;
     if (s->max_messages)
-        count = MIN(count, left_of(s->max_messages / s->partitions, p->messages + p->scheduled));
+        count = MIN(count, saturating_sub(s->max_messages / s->partitions, p->messages + p->scheduled));
     if (s->max_bytes)
-        count = MIN(count, left_of(s->max_bytes / s->partitions, p->bytes) / bytes);
+        count = MIN(count, saturating_sub(s->max_bytes / s->partitions, p->bytes) / bytes);
     return count;
 }
 

@@ -312,9 +312,7 @@ static int run_create(struct cli *cli, char **argv) {
         {"--cluster", ARG_TEXT, &cluster, .expected = "the cluster's name"},
         {"--node", ARG_CUSTOM, &nodes, .expected = "NAME=HOST[,HOST...]", .parse_custom = parse_node},
         {.kind = ARG_END}};
-    int code = args_parse(cli, args, argv, &p);
-    if (code == EXIT_DONE)
-        code = args_count(cli, &p, 1, 1, "DIR");
+    int code = args_exactly(cli, args, argv, &p, 1, "DIR");
     if (code == EXIT_DONE && (!cluster || !nodes.count))
         code =
             args_wrong(cli, "missing options", "expected --cluster NAME and --node NAME=HOST for each node");
@@ -353,9 +351,7 @@ static int run_add(struct cli *cli, char **argv) {
     const struct arg args[] = {
         {"--node", ARG_CUSTOM, &nodes, .expected = "NAME=HOST[,HOST...]", .parse_custom = parse_node},
         {.kind = ARG_END}};
-    int code = args_parse(cli, args, argv, &p);
-    if (code == EXIT_DONE)
-        code = args_count(cli, &p, 1, 1, "DIR");
+    int code = args_exactly(cli, args, argv, &p, 1, "DIR");
     if (code == EXIT_DONE && !nodes.count)
         code = args_wrong(cli, "missing option", "expected --node NAME=HOST");
     if (code == EXIT_DONE)
@@ -533,9 +529,7 @@ static int run_renew(struct cli *cli, char **argv) {
     const struct arg args[] = {{"--node", ARG_TEXT, &only, .expected = "a node's name"},
                                {"--authority", ARG_FLAG, &authority},
                                {.kind = ARG_END}};
-    int code = args_parse(cli, args, argv, &p);
-    if (code == EXIT_DONE)
-        code = args_count(cli, &p, 1, 1, "DIR");
+    int code = args_exactly(cli, args, argv, &p, 1, "DIR");
     if (code == EXIT_DONE && only && authority)
         code = args_wrong(cli, "--authority", "is for all nodes, expected no --node");
     if (code == EXIT_DONE)

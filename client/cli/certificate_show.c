@@ -140,11 +140,8 @@ static int from_node(const struct cli *cli, const char *address, gnutls_x509_crt
 
 static int run(struct cli *cli, char **argv) {
     static struct positionals p;
-    const struct arg args[] = {{.kind = ARG_END}};
     gnutls_x509_crt_t crt;
-    int code = args_parse(cli, args, argv, &p);
-    if (code == EXIT_DONE)
-        code = args_count(cli, &p, 1, 1, "FILE or HOST:PORT");
+    int code = args_exactly(cli, NULL, argv, &p, 1, "FILE or HOST:PORT");
     if (code != EXIT_DONE)
         return code;
     bool file = access(p.items[0], F_OK) == 0 || !strchr(p.items[0], ':');

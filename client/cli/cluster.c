@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/text.h"
 #include "base/units.h"
 #include "client/cli/cli.h"
 #include "model/status/states.h"
@@ -12,11 +13,10 @@ enum { STATUS_POLL_MS = 50, STATUS_REPLY_MS = 1000, CERTIFICATE_WARN_DAYS = 30 }
 
 /* "waiting for n2, n3 (its data folder is not empty)" */
 static void waiting_text(const mr_cluster_info *c, char *out, size_t size) {
-    size_t n = (size_t)snprintf(out, size, "waiting for ");
-    for (size_t i = 0; i < c->waiting_count && n < size; i++) {
+    snprintf(out, size, "waiting for ");
+    for (size_t i = 0; i < c->waiting_count; i++) {
         const mr_waiting_info *w = c->waiting[i];
-        n += (size_t)snprintf(out + n, size - n, w->reason[0] ? "%s%s (%s)" : "%s%s", i ? ", " : "", w->name,
-                              w->reason);
+        text_append(out, size, w->reason[0] ? "%s%s (%s)" : "%s%s", i ? ", " : "", w->name, w->reason);
     }
 }
 

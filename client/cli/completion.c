@@ -256,7 +256,7 @@ static int print_words(struct cli *cli, char **typed, size_t count) {
 
 static int run(struct cli *cli, char **argv) {
     struct positionals p;
-    int code = args_parse(cli, (const struct arg[]){{.kind = ARG_END}}, argv, &p);
+    int code = args_parse(cli, NULL, argv, &p);
     if (code == EXIT_DONE && p.count && strcmp(p.items[0], "words") == 0)
         return print_words(cli, p.items + 1, p.count - 1);
     if (code == EXIT_DONE)

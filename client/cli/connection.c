@@ -46,9 +46,7 @@ static int close_connection(struct cli *cli, char **argv) {
     uint64_t id = 0;
     struct positionals p;
     mr_error error;
-    int code = args_parse(cli, (const struct arg[]){{.kind = ARG_END}}, argv, &p);
-    if (code == EXIT_DONE)
-        code = args_count(cli, &p, 1, 1, "ID");
+    int code = args_exactly(cli, NULL, argv, &p, 1, "ID");
     if (code == EXIT_DONE && !connection_id_parse(p.items[0], node, &id))
         code = args_wrong(cli, p.items[0], "expected an ID of 'mailroom connection list', like n1/42");
     if (code == EXIT_DONE)

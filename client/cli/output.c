@@ -5,7 +5,6 @@
 #include <limits.h>
 #include <pthread.h>
 #include <signal.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -14,6 +13,7 @@
 
 #include "base/codec.h"
 #include "base/now.h"
+#include "base/text.h"
 #include "base/units.h"
 #include "client/cli/cli.h"
 #include "proto/frames.h"
@@ -240,10 +240,7 @@ int json_print(json_t *value) {
 
 void cli_warn(const struct cli *cli, const char *format, ...) {
     char text[1024];
-    va_list args;
-    va_start(args, format);
-    vsnprintf(text, sizeof text, format, args);
-    va_end(args);
+    TEXT_FORMAT(text, sizeof text, format);
     print_line(stderr, "mailroom %s: warning: %s", cli->command->name, text);
 }
 
@@ -260,10 +257,7 @@ int cli_fail(const struct cli *cli, const mr_error *error) {
 
 int cli_failed(const struct cli *cli, int code, const char *format, ...) {
     mr_error error = {.code = code};
-    va_list args;
-    va_start(args, format);
-    vsnprintf(error.text, sizeof error.text, format, args);
-    va_end(args);
+    TEXT_FORMAT(error.text, sizeof error.text, format);
     return cli_fail(cli, &error);
 }
 

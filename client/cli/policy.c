@@ -6,18 +6,14 @@
 
 #include "base/expression.h"
 #include "client/cli/price.h"
+#include "client/definitions/document.h"
 #include "client/json/arguments.h"
 #include "client/json/policy.h"
 #include "client/lib/admin/admin.h"
 #include "model/policies.h"
 
 static bool priority_parse(void *out, const char *text) {
-    bool negative = text[0] == '-';
-    uint64_t number;
-    if (!number_parse(text + negative, &number) || number > INT64_MAX)
-        return false;
-    *(int64_t *)out = negative ? -(int64_t)number : (int64_t)number;
-    return true;
+    return integer_parse(text, out);
 }
 
 static int name_check(const struct cli *cli, const char *name) {
@@ -57,9 +53,7 @@ static int set(struct cli *cli, char **argv) {
     settings_args_init(&s);
     settings_args_table(&s, args + OWN_ARGS);
     settings_targets_table(&targets, args);
-    int code = args_parse(cli, args, argv, &p);
-    if (code == EXIT_DONE)
-        code = args_count(cli, &p, 2, 2, "NAME PATTERN");
+    int code = args_exactly(cli, args, argv, &p, 2, "NAME PATTERN");
     if (code == EXIT_DONE)
         code = name_check(cli, p.items[0]);
     if (code != EXIT_DONE)
@@ -102,9 +96,7 @@ static int delete_policy(struct cli *cli, char **argv) {
     const struct arg args[] = {
         {"--operator", ARG_FLAG, &of_operator}, CONSENT_ARGS(consent), {.kind = ARG_END}};
     struct positionals p;
-    int code = args_parse(cli, args, argv, &p);
-    if (code == EXIT_DONE)
-        code = args_count(cli, &p, 1, 1, "NAME");
+    int code = args_exactly(cli, args, argv, &p, 1, "NAME");
     if (code == EXIT_DONE)
         code = name_check(cli, p.items[0]);
     if (code == EXIT_DONE)

@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #include "base/certificate.h"
+#include "base/text.h"
 #include "base/units.h"
 #include "base/xalloc.h"
 #include "client/cli/input.h"
@@ -34,9 +35,7 @@ int args_user(const struct cli *cli, const char *name) {
 }
 
 int user_parse(struct cli *cli, const struct arg *args, char **argv, struct positionals *p) {
-    int code = args_parse(cli, args ? args : (const struct arg[]){{.kind = ARG_END}}, argv, p);
-    if (code == EXIT_DONE)
-        code = args_count(cli, p, 1, 1, "NAME");
+    int code = args_exactly(cli, args, argv, p, 1, "NAME");
     return code == EXIT_DONE ? args_user(cli, p->items[0]) : code;
 }
 
@@ -474,9 +473,8 @@ static int edit_rights(struct cli *cli, struct draft *d, void *ctx) {
     for (size_t i = 0; i < d->user.rules_count; i++)
         for (int k = 0; k < RIGHTS; k++) {
             const mr_user_rule *rule = &d->rules[i];
-            size_t used = strlen(e->lost);
             if (rule->rights & 1u << k && is_replaced(e->rights, k, rule->pattern))
-                snprintf(e->lost + used, sizeof e->lost - used, " --%s '%s'", right_names[k], rule->pattern);
+                text_append(e->lost, sizeof e->lost, " --%s '%s'", right_names[k], rule->pattern);
         }
     return rights_apply(cli, d, e->rights);
 }
@@ -592,11 +590,8 @@ static int key_add(struct cli *cli, char **argv) {
 }
 
 static int key_remove(struct cli *cli, char **argv) {
-    const struct arg none[] = {{.kind = ARG_END}};
     struct positionals p;
-    int code = args_parse(cli, none, argv, &p);
-    if (code == EXIT_DONE)
-        code = args_count(cli, &p, 2, 2, "NAME LABEL");
+    int code = args_exactly(cli, NULL, argv, &p, 2, "NAME LABEL");
     if (code == EXIT_DONE)
         code = args_user(cli, p.items[0]);
     if (code == EXIT_DONE)

@@ -19,9 +19,7 @@ static int permit(struct cli *cli, char **argv) {
     static const char *const names[PERMITS] = {"CONFIGURE", "WRITE", "READ"};
     struct positionals p;
     char why[ERR_DETAIL_BYTES];
-    int code = args_parse(cli, (const struct arg[]){{.kind = ARG_END}}, argv, &p);
-    if (code == EXIT_DONE)
-        code = args_count(cli, &p, 1 + PERMITS, 1 + PERMITS, "NAME CONFIGURE WRITE READ");
+    int code = args_exactly(cli, NULL, argv, &p, 1 + PERMITS, "NAME CONFIGURE WRITE READ");
     for (int i = 0; i < PERMITS && code == EXIT_DONE; i++)
         if (!expression_check(p.items[1 + i], why, sizeof why))
             code = args_wrong(cli, names[i], "expected a regular expression: %s", why);
@@ -32,9 +30,7 @@ static int permit(struct cli *cli, char **argv) {
 
 static int revoke_permission(struct cli *cli, char **argv) {
     struct positionals p;
-    int code = args_parse(cli, (const struct arg[]){{.kind = ARG_END}}, argv, &p);
-    if (code == EXIT_DONE)
-        code = args_count(cli, &p, 1, 1, "NAME");
+    int code = args_exactly(cli, NULL, argv, &p, 1, "NAME");
     return code == EXIT_DONE ? change(cli, p.items[0], (mr_user_permission){0}) : code;
 }
 

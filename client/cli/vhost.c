@@ -12,9 +12,7 @@ enum { OPTION_BYTES = 32, USAGE_BYTES = 80, USAGE_WIDTH = 14, NAME_WIDTH_MAX = 4
 
 static int begin(struct cli *cli, const struct arg *args, char **argv, const char **name) {
     struct positionals p;
-    int code = args_parse(cli, args ? args : &(const struct arg){.kind = ARG_END}, argv, &p);
-    if (code == EXIT_DONE)
-        code = args_count(cli, &p, 1, 1, "VHOST");
+    int code = args_exactly(cli, args, argv, &p, 1, "VHOST");
     if (code != EXIT_DONE)
         return code;
     *name = p.items[0];

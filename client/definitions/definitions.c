@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/text.h"
 #include "client/definitions/apply.h"
 #include "client/definitions/cautions.h"
 #include "client/definitions/vhosts.h"
@@ -35,10 +36,7 @@ void definitions_result_free(struct definitions_result *result) {
 void apply_skip(struct apply *a, const char *format, ...) {
     char text[3 * DOCUMENT_TEXT_BYTES];
     size_t size = (size_t)snprintf(text, sizeof text, "%s: ", a->document->place);
-    va_list args;
-    va_start(args, format);
-    vsnprintf(text + size, sizeof text - size, format, args);
-    va_end(args);
+    TEXT_FORMAT(text + size, sizeof text - size, format);
     json_array_append_new(a->result->skipped, json_name(text));
 }
 
@@ -46,10 +44,7 @@ void apply_warn(struct apply *a, const char *format, ...) {
     char text[2 * DOCUMENT_TEXT_BYTES];
     if (a->writes)
         return;
-    va_list args;
-    va_start(args, format);
-    vsnprintf(text, sizeof text, format, args);
-    va_end(args);
+    TEXT_FORMAT(text, sizeof text, format);
     json_array_append_new(a->result->warnings, json_name(text));
 }
 
@@ -57,10 +52,7 @@ void apply_leave(struct apply *a, const char *format, ...) {
     char text[4 * DOCUMENT_TEXT_BYTES];
     if (a->writes || a->error.code)
         return;
-    va_list args;
-    va_start(args, format);
-    vsnprintf(text, sizeof text, format, args);
-    va_end(args);
+    TEXT_FORMAT(text, sizeof text, format);
     json_array_append_new(a->result->left_out, json_name(text));
 }
 

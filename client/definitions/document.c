@@ -4,6 +4,7 @@
 #include <ctype.h>
 #include <string.h>
 
+#include "base/text.h"
 #include "base/units.h"
 #include "client/definitions/guess.h"
 #include "client/json/json.h"
@@ -26,10 +27,7 @@ void document_error(struct document *d, const json_t *value, const char *format,
     char text[DOCUMENT_TEXT_BYTES], all[3 * DOCUMENT_TEXT_BYTES], address[32], at[32] = "";
     if (d->errors_count++ >= DOCUMENT_ERRORS_MAX)
         return;
-    va_list args;
-    va_start(args, format);
-    vsnprintf(text, sizeof text, format, args);
-    va_end(args);
+    TEXT_FORMAT(text, sizeof text, format);
     json_t *line = json_object_get(d->lines, address_text(value, address));
     if (line)
         snprintf(at, sizeof at, ", line %" JSON_INTEGER_FORMAT, json_integer_value(line));
@@ -129,7 +127,7 @@ static void unknown_key(struct document *d, const json_t *at, const char *name, 
     char all[DOCUMENT_TEXT_BYTES] = "";
     for (size_t i = 0; keys[i]; i++) {
         guess_try(&g, name, keys[i], keys[i]);
-        snprintf(all + strlen(all), sizeof all - strlen(all), "%s%s", i ? ", " : "", keys[i]);
+        text_append(all, sizeof all, "%s%s", i ? ", " : "", keys[i]);
     }
     if (g.text[0])
         document_error(d, at, "unknown key '%s', did you mean %s?", name, g.text);

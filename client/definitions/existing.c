@@ -161,10 +161,6 @@ void existing_bindings(struct apply *a, const struct exchange_change *like) {
 
 /* ---- asking again ---- */
 
-static int by_name(const void *name, const void *item) {
-    return strcmp(name, (*(const mr_mailbox_info *const *)item)->name);
-}
-
 static bool is_in_host(const char *stored_name, const mr_vhost *host) {
     size_t size = strlen(host->prefix);
     return route_prefix_size(stored_name) == size && strncmp(stored_name, host->prefix, size) == 0;
@@ -179,7 +175,7 @@ size_t existing_lacks_mailboxes(struct apply *a, const mr_vhost *host) {
         return SIZE_MAX;
     json_object_foreach(a->defined, name, unused) {
         if (is_in_host(name, host))
-            count += !bsearch(name, list->mailboxes, list->count, sizeof(void *), by_name);
+            count += !internal_mailbox_in(list, name);
     }
     mr_info_free(list);
     return count;

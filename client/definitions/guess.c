@@ -3,13 +3,10 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/minmax.h"
 #include "client/definitions/guess.h"
 
 enum { GUESS_WORD_BYTES_MAX = 64, GUESS_TYPOS_MAX = 2 };
-
-static unsigned least(unsigned a, unsigned b) {
-    return a < b ? a : b;
-}
 
 /* The number of typing mistakes between a and b: extra, missing, wrong or swapped characters (optimal
  * string alignment distance). */
@@ -24,9 +21,9 @@ static unsigned typos(const char *a, const char *b) {
     for (unsigned i = 1; i <= a_size; i++) {
         row[0] = i;
         for (size_t j = 1; j <= b_size; j++) {
-            row[j] = least(last[j - 1] + (a[i - 1] != b[j - 1]), least(last[j], row[j - 1]) + 1);
+            row[j] = MIN(last[j - 1] + (a[i - 1] != b[j - 1]), MIN(last[j], row[j - 1]) + 1);
             if (i > 1 && j > 1 && a[i - 1] == b[j - 2] && a[i - 2] == b[j - 1])
-                row[j] = least(row[j], before[j - 2] + 1);
+                row[j] = MIN(row[j], before[j - 2] + 1);
         }
         unsigned *free_row = before;
         before = last;

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "client/definitions/price.h"
 
-#include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/level.h"
+#include "base/text.h"
 #include "base/xalloc.h"
 #include "client/definitions/change_plan.h"
 #include "client/json/declared.h"
@@ -131,12 +131,9 @@ bool price_concerns_messages(const struct price *p) {
 
 __attribute__((format(printf, 2, 3))) static void add_clause(char out[PRICE_TEXT_BYTES], const char *format,
                                                              ...) {
+    text_append(out, PRICE_TEXT_BYTES, "%s", out[0] ? ", " : "");
     size_t size = strlen(out);
-    va_list args;
-    va_start(args, format);
-    size += (size_t)snprintf(out + size, PRICE_TEXT_BYTES - size, "%s", size ? ", " : "");
-    vsnprintf(out + size, PRICE_TEXT_BYTES - size, format, args);
-    va_end(args);
+    TEXT_FORMAT(out + size, PRICE_TEXT_BYTES - size, format);
 }
 
 const char *price_text(const json_t *mailbox, bool made, char out[PRICE_TEXT_BYTES]) {

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/text.h"
 #include "base/xalloc.h"
 #include "client/definitions/apply.h"
 
@@ -52,10 +53,7 @@ void apply_await(struct apply *a) {
 
 void apply_write(struct apply *a, struct write *w, const char *verb, const char *format, ...) {
     char details[DOCUMENT_TEXT_BYTES], text[3 * DOCUMENT_TEXT_BYTES];
-    va_list args;
-    va_start(args, format);
-    vsnprintf(details, sizeof details, format, args);
-    va_end(args);
+    TEXT_FORMAT(details, sizeof details, format);
     snprintf(text, sizeof text, "%s %s%s", verb, a->document->place, details);
     w->alters = strcmp(verb, "create") != 0 && strcmp(verb, "bind") != 0;
     if (a->writes && !a->error.code && !w->alone && !a->sent.is_reporting) {

@@ -1,13 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "client/json/declared.h"
 
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/text.h"
 #include "base/xalloc.h"
 #include "client/json/json.h"
+#include "client/lib/admin/admin.h"
 
 /* ---- finding what a user has typed ---- */
 
@@ -30,11 +31,8 @@ void declared_find_exchange(const char *vhost, const char *typed, char out[NAME_
 }
 
 __attribute__((format(printf, 3, 4))) static int fail(mr_error *error, int code, const char *format, ...) {
-    va_list args;
     *error = (mr_error){.code = code, .advice = MR_FATAL};
-    va_start(args, format);
-    vsnprintf(error->text, sizeof error->text, format, args);
-    va_end(args);
+    TEXT_FORMAT(error->text, sizeof error->text, format);
     return code;
 }
 
@@ -117,8 +115,8 @@ json_t *json_vhost(const char *stored) {
     return json_name(vhost);
 }
 
-json_t *json_queue_name(const char *queue) {
-    return queue[0] ? json_name(queue) : json_null();
+json_t *json_name_or_null(const char *name) {
+    return name[0] ? json_name(name) : json_null();
 }
 
 json_t *json_exchange_name(const char *stored) {
@@ -129,7 +127,7 @@ json_t *json_exchange_name(const char *stored) {
 
 void json_set_queue(json_t *object, const char *mailbox, const char *queue) {
     json_object_set_new(object, "vhost", json_vhost(mailbox));
-    json_object_set_new(object, "queue", json_queue_name(queue));
+    json_object_set_new(object, "queue", json_name_or_null(queue));
 }
 
 const char *declared_note(const char *kind, const char *stored, const char *name,
@@ -157,28 +155,16 @@ static bool may_have_escape(const char *name) {
     return false;
 }
 
-static int by_name(const void *a, const void *b) {
-    return strcmp((*(const mr_mailbox_info *const *)a)->name, (*(const mr_mailbox_info *const *)b)->name);
-}
-
 const char *declared_queue(struct declared_names *names, const char *mailbox) {
-    const size_t each = sizeof(mr_mailbox_info *);
     if (!may_have_escape(mailbox + route_prefix_size(mailbox)))
         return mailbox + route_prefix_size(mailbox);
-    if (!names->fetched && mr_mailboxes(names->client, names->timeout_ms, &names->list, NULL) == MR_OK &&
-        names->list->count) {
-        names->sorted =
-            memcpy(xcalloc(names->list->count, each), names->list->mailboxes, names->list->count * each);
-        qsort(names->sorted, names->list->count, each, by_name);
-    }
+    if (!names->fetched)
+        mr_mailboxes(names->client, names->timeout_ms, &names->list, NULL);
     names->fetched = true;
-    const mr_mailbox_info *key = &(mr_mailbox_info){.name = mailbox};
-    const mr_mailbox_info *const *found =
-        names->sorted ? bsearch(&key, names->sorted, names->list->count, each, by_name) : NULL;
-    return found ? route_queue_declared((*found)->name, (*found)->settings->declared_name) : "";
+    const mr_mailbox_info *found = internal_mailbox_in(names->list, mailbox);
+    return found ? route_queue_declared(found->name, found->settings->declared_name) : "";
 }
 
 void declared_names_free(struct declared_names *names) {
     mr_info_free(names->list);
-    free(names->sorted);
 }

@@ -36,7 +36,7 @@ bool declared_is_missing(mr_client *client, const char *mailbox);
 bool declared_in_vhost(const char *vhost, const char *stored);
 /* Sets "vhost" and "queue". Here and below, the queue "" is one whose name is not known: null in JSON. */
 void json_set_queue(json_t *object, const char *mailbox, const char *queue);
-json_t *json_queue_name(const char *queue);
+json_t *json_name_or_null(const char *name); /* null for "" */
 json_t *json_exchange_name(const char *stored);
 json_t *json_vhost(const char *stored);
 
@@ -52,7 +52,6 @@ struct declared_names {
     int64_t timeout_ms;
     bool fetched;
     const mr_mailbox_list *list;
-    const mr_mailbox_info **sorted;
 };
 
 /* Asks only about a name that may have an escape. "": it has one, and the mailbox is gone or hidden from the

@@ -8,6 +8,7 @@
 #include <time.h>
 
 #include "base/now.h"
+#include "base/text.h"
 #include "base/units.h"
 #include "base/xalloc.h"
 #include "client/json/json.h"
@@ -59,10 +60,8 @@ static int read_all(struct events_reader *r, mr_client *client, uint32_t most, i
             continue;
         if (state_is(n->state, STATE_DEAD) ||
             read_node(r, client, n->name, most, wait_ms / (int64_t)cluster->nodes_count, EVENTS_NODE_MS, out,
-                      NULL) != MR_OK) {
-            size_t size = strlen(out->missing);
-            snprintf(out->missing + size, sizeof out->missing - size, "%s%s", size ? ", " : "", n->name);
-        }
+                      NULL) != MR_OK)
+            text_append(out->missing, sizeof out->missing, "%s%s", out->missing[0] ? ", " : "", n->name);
     }
     mr_info_free(cluster);
     return MR_OK;

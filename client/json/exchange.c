@@ -28,8 +28,8 @@ json_t *json_exchange_arguments(const mr_exchange *x) {
 }
 
 static json_t *binding_json(const mr_binding *b, struct declared_names *names) {
-    json_t *target =
-        b->to_exchange ? json_exchange_name(b->mailbox) : json_queue_name(declared_queue(names, b->mailbox));
+    json_t *target = b->to_exchange ? json_exchange_name(b->mailbox)
+                                    : json_name_or_null(declared_queue(names, b->mailbox));
     json_t *headers = json_object();
     for (size_t i = 0; i < b->headers_count; i++) {
         const mr_header *h = &b->headers[i];
@@ -45,14 +45,10 @@ static json_t *binding_json(const mr_binding *b, struct declared_names *names) {
                      json_arguments(declared_arguments(&b->declared)));
 }
 
-static void add_text(struct encoder *out, const char *text) {
-    encode_raw(out, text, strlen(text));
-}
-
 /* Adds an object without its closing brace. */
 static void add_object(struct encoder *out, bool first, json_t *object) {
     char *line = json_line(object);
-    add_text(out, first ? "" : ",");
+    encode_text(out, first ? "" : ",");
     encode_raw(out, line, strlen(line) - 1);
     free(line);
 }
@@ -60,7 +56,7 @@ static void add_object(struct encoder *out, bool first, json_t *object) {
 char *json_exchanges_line(const mr_exchange_list *list, const mr_traffic_list *traffic, const char *vhost,
                           struct declared_names *names) {
     struct encoder out = {0};
-    add_text(&out, "{\"exchanges\":[");
+    encode_text(&out, "{\"exchanges\":[");
     for (size_t i = 0, listed = 0; list && i < list->count; i++) {
         const mr_exchange *x = list->exchanges[i];
         if (!declared_in_vhost(vhost, x->name))
@@ -75,12 +71,12 @@ char *json_exchanges_line(const mr_exchange_list *list, const mr_traffic_list *t
         if (traffic)
             json_set_traffic(json, traffic_of(traffic, x->name));
         add_object(&out, !listed++, json);
-        add_text(&out, ",\"bindings\":[");
+        encode_text(&out, ",\"bindings\":[");
         for (size_t k = 0; k < x->bindings_count; k++) {
             add_object(&out, !k, binding_json(x->bindings[k], names));
-            add_text(&out, "}");
+            encode_text(&out, "}");
         }
-        add_text(&out, "]}");
+        encode_text(&out, "]}");
     }
     encode_raw(&out, "]}", sizeof "]}");
     return (char *)out.data;

@@ -2,6 +2,7 @@
 #include "client/json/policy.h"
 
 #include "client/json/arguments.h"
+#include "client/json/declared.h"
 #include "model/queue_arguments.h"
 
 const char *const policy_targets[] = {"all", "classic", "quorum", "queues", "exchanges", "streams", NULL};
@@ -64,10 +65,6 @@ json_t *json_policy_definition(const struct policy *p) {
     return all;
 }
 
-static json_t *name_or_null(const char *name) {
-    return name[0] ? json_name(name) : json_null();
-}
-
 void json_set_origins(json_t *mailbox, const mr_declared *d) {
     const struct declaration declaration = internal_declaration(d);
     const struct mailbox_settings own = settings_own_shown(&declaration);
@@ -86,7 +83,7 @@ void json_set_origins(json_t *mailbox, const mr_declared *d) {
     }
     json_t *arguments = json_loads(d->arguments, JSON_ALLOW_NUL, NULL);
     json_object_set_new(mailbox, "arguments", arguments ? arguments : json_null());
-    json_object_set_new(mailbox, "policy", name_or_null(d->policy));
-    json_object_set_new(mailbox, "operator_policy", name_or_null(d->operator_policy));
+    json_object_set_new(mailbox, "policy", json_name_or_null(d->policy));
+    json_object_set_new(mailbox, "operator_policy", json_name_or_null(d->operator_policy));
     json_object_set_new(mailbox, "origins", origins);
 }

@@ -75,6 +75,10 @@ void encode_raw(struct encoder *e, const void *data, size_t size) {
         memcpy(claim(e, size), data, size);
 }
 
+void encode_text(struct encoder *e, const char *text) {
+    encode_raw(e, text, strlen(text));
+}
+
 void encode_body(struct encoder *e, const struct body *b) {
     const struct body *tail = body_tail(b);
     encode_raw(e, body_head(b), body_head_size(b));

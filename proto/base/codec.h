@@ -48,6 +48,7 @@ void encode_u64(struct encoder *e, uint64_t v);
 /* LEB128, 1 to 10 bytes. */
 void encode_varint(struct encoder *e, uint64_t v);
 void encode_raw(struct encoder *e, const void *data, size_t size);
+void encode_text(struct encoder *e, const char *text);     /* like encode_raw, without the NUL */
 void encode_body(struct encoder *e, const struct body *b); /* like encode_raw, for a body of any form */
 /* varint length, then bytes. */
 void encode_bytes(struct encoder *e, const void *data, size_t size);

@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "base/err.h"
 
-#include <stdarg.h>
 #include <stddef.h>
 #include <stdio.h>
+
+#include "base/text.h"
 
 struct err_row {
     const char *name;
@@ -40,10 +41,7 @@ enum err_advice err_advice(int code) {
 enum err err_set(struct err_detail *detail, enum err code, const char *format, ...) {
     if (!detail)
         return code;
-    va_list args;
-    va_start(args, format);
-    vsnprintf(detail->text, sizeof detail->text, format, args);
-    va_end(args);
+    TEXT_FORMAT(detail->text, sizeof detail->text, format);
     detail->code = code;
     return code;
 }

@@ -2,7 +2,6 @@
 #include "base/log.h"
 
 #include <pthread.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -13,6 +12,7 @@
 #include "base/counters.h"
 
 #include "base/now.h"
+#include "base/text.h"
 #include "base/units.h"
 #include "base/utf8.h"
 
@@ -389,9 +389,6 @@ void log_event(enum log_level level, enum event_kind event, const char *subject,
     char text[LOG_TEXT_BYTES_MAX];
     if (!is_enabled(level, event))
         return;
-    va_list args;
-    va_start(args, format);
-    vsnprintf(text, sizeof text, format, args);
-    va_end(args);
+    TEXT_FORMAT(text, sizeof text, format);
     log_put(&(struct log_entry){level, event, subject, format, text});
 }

@@ -27,10 +27,6 @@ static bool json_can_hold(const struct argument *a) {
     return a->type == ARGUMENT_STRING ? is_utf8(a->string, a->string_size) : isfinite(a->real);
 }
 
-static void write_raw(struct encoder *e, const char *text) {
-    encode_raw(e, text, strlen(text));
-}
-
 static void write_hex(struct encoder *e, uint8_t byte) {
     static const uint8_t digits[] = "0123456789abcdef";
     encode_u8(e, digits[byte >> 4]);
@@ -42,7 +38,7 @@ static void write_string(struct encoder *e, const char *text, size_t size) {
     for (size_t i = 0; i < size; i++) {
         uint8_t byte = (uint8_t)text[i];
         if (byte < ' ') {
-            write_raw(e, "\\u00");
+            encode_text(e, "\\u00");
             write_hex(e, byte);
             continue;
         }
@@ -61,18 +57,18 @@ static void write_real(struct encoder *e, double real) {
         snprintf(text, sizeof text, "%.17g", real);
     size_t whole = strspn(text, "-0123456789"), point = strcspn(text + whole, "0123456789e");
     encode_raw(e, text, whole);
-    write_raw(e, point ? "." : ".0");
-    write_raw(e, text + whole + point);
+    encode_text(e, point ? "." : ".0");
+    encode_text(e, text + whole + point);
 }
 
 static void write_typed(struct encoder *e, struct argument a) {
     struct encoder bytes = {0};
     a.name_size = 0;
     arguments_add(&bytes, &a);
-    write_raw(e, "{\"" ARGUMENT_TYPED_KEY "\":\"");
+    encode_text(e, "{\"" ARGUMENT_TYPED_KEY "\":\"");
     for (size_t i = 0; i < bytes.size; i++)
         write_hex(e, bytes.data[i]);
-    write_raw(e, "\"}");
+    encode_text(e, "\"}");
     encoder_free(&bytes);
 }
 
@@ -97,9 +93,9 @@ static void write_value(struct encoder *e, const struct argument *a) {
     if (!json_can_hold(a))
         write_typed(e, *a);
     else if (a->type == ARGUMENT_NULL)
-        write_raw(e, "null");
+        encode_text(e, "null");
     else if (a->type == ARGUMENT_BOOLEAN)
-        write_raw(e, a->boolean ? "true" : "false");
+        encode_text(e, a->boolean ? "true" : "false");
     else if (a->type == ARGUMENT_INTEGER)
         encode_raw(e, number, (size_t)snprintf(number, sizeof number, "%" PRId64, a->integer));
     else if (a->type == ARGUMENT_FLOAT)

@@ -4,16 +4,15 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/text.h"
 #include "base/utf8.h"
 
 static void add_value(char text[ERR_DETAIL_BYTES], const char *before, const char *value, size_t room,
                       const char *after) {
-    size_t used = strlen(text);
     const char *shown = value[0] ? value : "none";
     bool fits = strlen(shown) <= room;
     size_t size = fits ? strlen(shown) : utf8_part(shown, room - strlen("..."));
-    snprintf(text + used, ERR_DETAIL_BYTES - used, "%s%.*s%s%s", before, (int)size, shown, fits ? "" : "...",
-             after);
+    text_append(text, ERR_DETAIL_BYTES, "%s%.*s%s%s", before, (int)size, shown, fits ? "" : "...", after);
 }
 
 void conflict_add_values(char text[ERR_DETAIL_BYTES], const char *current, const char *requested) {

@@ -172,7 +172,6 @@ struct exchange_change {
 
 /* Copies what *d points to. Returns the memory to free, which may be NULL. */
 void *as_declared_keep(struct as_declared *d);
-void as_declared_encode(const struct as_declared *d, struct encoder *e);
 struct as_declared as_declared_decode(struct decoder *d);
 
 /* Sets the binding's headers. It sorts them, so that their order does not matter. False: too large. */

@@ -14,13 +14,13 @@
 
 #include <arpa/inet.h>
 #include <assert.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
 
 #include "base/check.h"
+#include "base/text.h"
 #include "base/xalloc.h"
 #include "wire/link_private.h"
 #include "wire/local.h"
@@ -467,10 +467,7 @@ void link_refuse(struct link *link, enum err code, const char *format, ...) {
     if (link->state == LINK_CLOSING || link->state == LINK_DEAD)
         return;
     char text[ERR_DETAIL_BYTES];
-    va_list args;
-    va_start(args, format);
-    vsnprintf(text, sizeof text, format, args);
-    va_end(args);
+    TEXT_FORMAT(text, sizeof text, format);
     set_end(link, LINK_END_PROTOCOL, code, text);
     struct link_end end = end_of(link);
     if (link->options.handlers->refusing)

@@ -9,6 +9,7 @@
  */
 #include <string.h>
 
+#include "base/minmax.h"
 #include "base/xalloc.h"
 #include "wire/link_private.h"
 
@@ -143,10 +144,6 @@ void link_tls_received(struct link *link, const uint8_t *data, size_t count) {
 
 /* --- sending -------------------------------------------------------------- */
 
-static size_t least(size_t a, size_t b) {
-    return a < b ? a : b;
-}
-
 /* Encrypt large bodies in place; copy everything else together into full records. */
 size_t link_tls_seal(struct link *link) {
     const size_t record = TLS_RECORD_BYTES_MAX, most = TX_RECORDS_MAX * record;
@@ -156,11 +153,11 @@ size_t link_tls_seal(struct link *link) {
     size_t sealed = 0, fill = 0;
     bool fine = true;
     xgrow(&out->data, &out->capacity,
-          out->size + least(tx->queued, most) + (TX_RECORDS_MAX + 1) * TLS_OVERHEAD_BYTES_MAX, 1);
+          out->size + MIN(tx->queued, most) + (TX_RECORDS_MAX + 1) * TLS_OVERHEAD_BYTES_MAX, 1);
     for (size_t i = 0; i < tx->count && sealed < most; i++) {
         const struct tx_chunk *chunk = &tx->chunks[tx->first + i];
         for (size_t at = 0, part; at < chunk->size && sealed < most && fine; at += part, sealed += part) {
-            part = least(chunk->size - at, record - fill);
+            part = MIN(chunk->size - at, record - fill);
             if (part == record) {
                 fine = tls_write(link->tls, chunk->data + at, record);
                 continue;

@@ -6,22 +6,22 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "base/text.h"
 #include "wire/frames.h"
 
 enum { UNREADABLE_TEXT_BYTES = 160 };
 
 /* "3 messages at offsets 10 to 12 and 1 scheduled message" */
 static inline const char *unreadable_text(const Mr__Unreadable *u, char out[UNREADABLE_TEXT_BYTES]) {
-    int size = 0;
     out[0] = 0;
     if (u->messages == 1)
-        size = snprintf(out, UNREADABLE_TEXT_BYTES, "1 message at offset %" PRIu64, u->first_offset);
+        snprintf(out, UNREADABLE_TEXT_BYTES, "1 message at offset %" PRIu64, u->first_offset);
     else if (u->messages)
-        size = snprintf(out, UNREADABLE_TEXT_BYTES, "%" PRIu64 " messages at offsets %" PRIu64 " to %" PRIu64,
-                        u->messages, u->first_offset, u->last_offset);
+        snprintf(out, UNREADABLE_TEXT_BYTES, "%" PRIu64 " messages at offsets %" PRIu64 " to %" PRIu64,
+                 u->messages, u->first_offset, u->last_offset);
     if (u->scheduled)
-        snprintf(out + size, (size_t)(UNREADABLE_TEXT_BYTES - size), "%s%" PRIu64 " scheduled message%s",
-                 size ? " and " : "", u->scheduled, u->scheduled == 1 ? "" : "s");
+        text_append(out, UNREADABLE_TEXT_BYTES, "%s%" PRIu64 " scheduled message%s", out[0] ? " and " : "",
+                    u->scheduled, u->scheduled == 1 ? "" : "s");
     return out;
 }
 

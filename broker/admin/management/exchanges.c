@@ -190,14 +190,9 @@ static void add_default_binding(struct inquiry *q, const char *mailbox, const ch
 
 /* ---- lists of bindings ---- */
 
-static int by_name(const void *name, const void *info) {
-    return strcmp(name, (*(const mr_mailbox_info *const *)info)->name);
-}
-
 static const char *queue_name(const mr_mailbox_list *list, const char *mailbox) {
-    const mr_mailbox_info *const *found =
-        list && list->count ? bsearch(mailbox, list->mailboxes, list->count, sizeof *found, by_name) : NULL;
-    return route_queue_declared(mailbox, found ? (*found)->settings->declared_name : "");
+    const mr_mailbox_info *found = internal_mailbox_in(list, mailbox);
+    return route_queue_declared(mailbox, found ? found->settings->declared_name : "");
 }
 
 static bool in_same_host(const char *a, const char *b) {

@@ -10,6 +10,7 @@
 #include "admin/router/router.h"
 #include "base/xalloc.h"
 #include "client/json/arguments.h"
+#include "client/json/declared.h"
 #include "client/json/json.h"
 #include "client/json/policy.h"
 #include "client/lib/admin/admin.h"
@@ -62,18 +63,8 @@ bool is_listed_queue(const char *mailbox, const char *declared_name) {
     return !bytes_start_with(bytes_text(route_queue_declared(mailbox, declared_name)), QUEUE_REPLY_TO);
 }
 
-static int by_mailbox_name(const void *name, const void *info) {
-    return strcmp(name, (*(const mr_mailbox_info *const *)info)->name);
-}
-
-static const mr_mailbox_info *find_mailbox(const mr_mailbox_list *all, const char *mailbox) {
-    const mr_mailbox_info *const *found =
-        bsearch(mailbox, all->mailboxes, all->count, sizeof *all->mailboxes, by_mailbox_name);
-    return found ? *found : NULL;
-}
-
 static bool is_declared_as(const mr_mailbox_list *all, const char *mailbox, const char *queue) {
-    const mr_mailbox_info *found = find_mailbox(all, mailbox);
+    const mr_mailbox_info *found = internal_mailbox_in(all, mailbox);
     return found && strcmp(found->settings->declared_name, queue) == 0;
 }
 
@@ -347,10 +338,6 @@ static json_t *arguments_of(const mr_declared *declared) {
     return json;
 }
 
-static json_t *name_or_null(const char *name) {
-    return name[0] ? json_name(name) : json_null();
-}
-
 static void set_numbers(json_t *json, const struct figures *f) {
     const struct totals *t = &f->totals;
     set_count(json, "message_bytes", f->bytes);
@@ -378,8 +365,8 @@ static json_t *describe(struct inquiry *q, const mr_mailbox_info *m, const char 
         "{s:o, s:o, s:s, s:b, s:b, s:b, s:o, s:o, s:o, s:s}", "name", json_name(name), "vhost",
         inquiry_vhost(q, m->name), "type", queue_type_name(internal_is_stream(m->declared), s->quorum),
         "durable", s->durability == MR_SYNCED, "auto_delete", s->auto_delete, "exclusive", s->owner[0] != 0,
-        "arguments", arguments_of(m->declared), "policy", name_or_null(m->declared->policy),
-        "operator_policy", name_or_null(m->declared->operator_policy), "state",
+        "arguments", arguments_of(m->declared), "policy", json_name_or_null(m->declared->policy),
+        "operator_policy", json_name_or_null(m->declared->operator_policy), "state",
         t->counts.incomplete ? "down" : "running");
     if (f->of_subscription) /* as a client declares it */
         json_object_update_new(json, json_pack("{s:s, s:{}}", "type", "classic", "arguments"));
@@ -431,14 +418,9 @@ static void set_details(json_t *queue, const mr_mailbox_info *m) {
 
 /* ---- routes ---- */
 
-static int by_name(const void *name, const void *stats) {
-    return strcmp(name, (*(const struct mailbox_status *const *)stats)->name);
-}
-
 static bool is_counted_as(const struct status_list *all, const char *mailbox, const char *queue) {
-    const struct mailbox_status *const *found =
-        bsearch(mailbox, all->mailboxes, all->count, sizeof *all->mailboxes, by_name);
-    return found && strcmp((*found)->declared_name, queue) == 0;
+    const struct mailbox_status *found = internal_status_in(all, mailbox);
+    return found && strcmp(found->declared_name, queue) == 0;
 }
 
 /* A queue that the list has reserved. */
@@ -540,7 +522,7 @@ static void fill_needed(struct inquiry *q, const struct rows *rows) {
         internal_mailboxes_named(q->by.client, names, count, list_budget_queues_ms(), &list, &q->by.error);
     for (size_t i = 0; list && i < rows->count && listing_goes_on(q); i++) {
         const struct row *r = &rows->items[i];
-        const mr_mailbox_info *m = needed[i] ? find_mailbox(list, r->mailbox->name) : NULL;
+        const mr_mailbox_info *m = needed[i] ? internal_mailbox_in(list, r->mailbox->name) : NULL;
         if (!m)
             continue;
         struct figures f = figures_of_row(q->all, r);

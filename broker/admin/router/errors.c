@@ -1,14 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "admin/router/router.h"
 
+#include "base/text.h"
 #include "client/json/json.h"
 
 void error_of(mr_error *error, int code, const char *format, ...) {
-    va_list args;
     *error = (mr_error){.code = code, .advice = MR_FATAL};
-    va_start(args, format);
-    vsnprintf(error->text, sizeof error->text, format, args);
-    va_end(args);
+    TEXT_FORMAT(error->text, sizeof error->text, format);
 }
 
 unsigned error_status(const mr_error *error) {

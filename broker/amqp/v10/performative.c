@@ -5,19 +5,14 @@
  */
 #include "amqp/v10/performative.h"
 
+#include "amqp/value.h"
+
 enum { VALUES_MAX = 1024, DEPTH_MAX = 32, UINT0 = 0x43, SMALL_UINT = 0x52, UINT = 0x70, ARRAY8 = 0xe0 };
 
 struct walk {
     size_t values;
     int depth;
 };
-
-static uint64_t number_of(const uint8_t *data, size_t size) {
-    uint64_t n = 0;
-    for (size_t i = 0; i < size; i++)
-        n = n << 8 | data[i];
-    return n;
-}
 
 static bool is_type(uint8_t code) {
     /* by the upper half of the code: how many types there are */
@@ -54,7 +49,7 @@ static bool walk_elements(struct walk *w, const struct amqp_value *compound, str
         size_t width = compound->code == ARRAY8 ? 1 : 4;
         if (compound->size < width)
             return false;
-        count = number_of(c.at, width);
+        count = big_endian(c.at, width);
         c.at += width;
         bool bare = count == 0 && c.at == c.end; /* some clients give an empty array no type */
         if (!bare && !read_constructor(w, &c, &code))
@@ -85,7 +80,7 @@ const char *performative_read(const uint8_t *data, size_t size, struct performat
     if (!described || (out->list.code != AMQP_LIST0 && amqp_kind(&out->list) != AMQP_LIST8))
         return "malformed frame: expected a described list";
     bool numbered = descriptor.code == AMQP_SMALL_ULONG || descriptor.code == AMQP_ULONG;
-    out->code = numbered ? number_of(descriptor.data, descriptor.size) : 0;
+    out->code = numbered ? big_endian(descriptor.data, descriptor.size) : 0;
     for (uint32_t i = out->list.count; i < PERFORMATIVE_FIELDS; i++)
         out->fields[i] = (struct amqp_value){.code = AMQP_NULL, .data = c.at};
     bool valid = walk_elements(&w, &out->list, out->fields);
@@ -101,6 +96,6 @@ const char *performative_read(const uint8_t *data, size_t size, struct performat
 bool performative_uint(const struct performative *p, int field, uint32_t *out) {
     const struct amqp_value *v = &p->fields[field];
     bool is_uint = v->code == UINT0 || v->code == SMALL_UINT || v->code == UINT;
-    *out = is_uint ? (uint32_t)number_of(v->data, v->size) : 0;
+    *out = is_uint ? (uint32_t)big_endian(v->data, v->size) : 0;
     return is_uint;
 }

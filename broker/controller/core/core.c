@@ -5,11 +5,11 @@
 #include "controller/core/core.h"
 #include "controller/core/pending_request.h"
 
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <utlist.h>
 
+#include "base/text.h"
 #include "base/xalloc.h"
 
 enum {
@@ -22,19 +22,13 @@ enum {
 void controller_event(struct controller *c, enum log_level level, enum event_kind event, const char *subject,
                       const char *format, ...) {
     char text[SAY_BYTES_MAX];
-    va_list args;
-    va_start(args, format);
-    vsnprintf(text, sizeof text, format, args);
-    va_end(args);
+    TEXT_FORMAT(text, sizeof text, format);
     c->calls->say(c->host, &(struct log_entry){level, event, subject, format, text});
 }
 
 void controller_give_up(struct controller *c, const char *format, ...) {
     char text[SAY_BYTES_MAX];
-    va_list args;
-    va_start(args, format);
-    vsnprintf(text, sizeof text, format, args);
-    va_end(args);
+    TEXT_FORMAT(text, sizeof text, format);
     c->calls->give_up(c->host, text);
 }
 

@@ -5,6 +5,7 @@
 
 #include <utlist.h>
 
+#include "base/text.h"
 #include "base/xalloc.h"
 #include "controller/core/core.h"
 
@@ -42,11 +43,10 @@ static struct survey survey_of(struct controller *c, const struct metadata *m, c
     for (size_t i = 0; i < nodes->count; i++) {
         const struct metadata_node *n = metadata_node_of(m, nodes->controllers[i], NULL);
         const Mr__Ballot *b = promotion_ballot_of(c, nodes->controllers[i]);
-        size_t used = strlen(s.missing);
         if (b || nodes->controllers[i] == c->self)
             s.present++;
         else if (n)
-            snprintf(s.missing + used, sizeof s.missing - used, "%s%s", used ? ", " : "", n->info.name);
+            text_append(s.missing, sizeof s.missing, "%s%s", s.missing[0] ? ", " : "", n->info.name);
         if (!b || !n)
             continue;
         s.have_listened &= b->has_listened;

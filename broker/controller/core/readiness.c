@@ -12,11 +12,11 @@
 #include "controller/core/readiness.h"
 
 #include <inttypes.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "base/level.h"
+#include "base/text.h"
 #include "base/xalloc.h"
 #include "cluster/claims.h"
 #include "cluster/waits.h"
@@ -41,10 +41,7 @@ static void await(struct awaited *a, const struct metadata_partition *p) {
 
 /* Returns true. */
 __attribute__((format(printf, 2, 3))) static bool waits(struct controller *c, const char *format, ...) {
-    va_list args;
-    va_start(args, format);
-    vsnprintf(c->readiness.reason, sizeof c->readiness.reason, format, args);
-    va_end(args);
+    TEXT_FORMAT(c->readiness.reason, sizeof c->readiness.reason, format);
     return true;
 }
 

@@ -3,12 +3,12 @@
  * The rights of a session, checked once for each frame. This file describes the object by the map, asks
  * model/rights.h, and words the refusal.
  */
-#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "base/level.h"
 #include "base/log.h"
+#include "base/text.h"
 #include "gateway/session/private.h"
 #include "model/aside.h"
 #include "model/permissions.h"
@@ -31,7 +31,6 @@ void rights_name_request(struct session *s, const char *request) {
 
 /* The event's subject is the user, so that one user cannot displace the events of others. */
 bool rights_deny(const struct session *s, char text[ERR_DETAIL_BYTES], const char *format, ...) {
-    va_list args;
     if (!text)
         return false;
     if (rights_pending(s)) {
@@ -41,9 +40,7 @@ bool rights_deny(const struct session *s, char text[ERR_DETAIL_BYTES], const cha
     int used = snprintf(text, ERR_DETAIL_BYTES, "%suser '%.64s' may not ",
                         s->gateway->sessions->match_limited ? PERMISSION_TEXT_LIMIT : "",
                         s->user[0] ? s->user : USER_ANONYMOUS);
-    va_start(args, format);
-    vsnprintf(text + used, ERR_DETAIL_BYTES - (size_t)used, format, args);
-    va_end(args);
+    TEXT_FORMAT(text + used, ERR_DETAIL_BYTES - (size_t)used, format);
     log_event(LOG_WARN, EVENT_DENIED, s->user, "denied %s%sfrom %s: %s", s->own->action ? s->own->action : "",
               s->own->action ? " " : "", link_peer(s->link), text);
     return false;

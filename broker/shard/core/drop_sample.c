@@ -27,10 +27,6 @@ static struct batch_string id_of(const struct body *batch, uint32_t position) {
     return earlier.size ? earlier : batch_header_value(&m, "message-id");
 }
 
-static void add(struct encoder *e, const char *text) {
-    encode_raw(e, text, strlen(text));
-}
-
 /* Adds at most `most` bytes for the text, and three dots if that is not all. */
 static void add_escaped(struct encoder *e, struct batch_string text, size_t most) {
     size_t at = 0, end = e->size + most;
@@ -45,12 +41,12 @@ static void add_escaped(struct encoder *e, struct batch_string text, size_t most
             encode_raw(e, text.data + at, size);
         } else {
             snprintf(escape, sizeof escape, "\\x%02x", (uint8_t)text.data[at]);
-            add(e, escape);
+            encode_text(e, escape);
         }
         at += is_plain ? size : 1;
     }
     if (at < text.size)
-        add(e, "...");
+        encode_text(e, "...");
 }
 
 /* Adds nothing for an empty text. */
@@ -58,23 +54,23 @@ static void add_part(struct encoder *e, const char *before, const char *text, co
                      size_t most) {
     if (!text[0])
         return;
-    add(e, before);
+    encode_text(e, before);
     add_escaped(e, (struct batch_string){text, strlen(text)}, most);
-    add(e, after);
+    encode_text(e, after);
 }
 
 static void add_sample(struct encoder *e, uint32_t partition, const struct drop_sample *s,
                        struct batch_string id, size_t most) {
     char place[64];
     snprintf(place, sizeof place, "offset %" PRIu64 " in partition %u", s->offset, partition);
-    add(e, place);
+    encode_text(e, place);
     if (id.size) {
-        add(e, ", id \"");
+        encode_text(e, ", id \"");
         add_escaped(e, id, most);
-        add(e, "\"");
+        encode_text(e, "\"");
     }
     if (s->consumer.known) {
-        add(e, ", last consumer");
+        encode_text(e, ", last consumer");
         add_part(e, " \"", s->consumer.client, "\"", most);
         add_part(e, " at ", s->consumer.host, "", most);
         add_part(e, " as user \"", s->consumer.user, "\"", most);

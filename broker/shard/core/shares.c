@@ -32,10 +32,6 @@ static uint64_t used_bytes(const Mr__VhostMemory *m) {
     return m->stored_bytes + m->exchange_bytes;
 }
 
-static uint64_t excess(uint64_t bytes, uint64_t bound) {
-    return bytes > bound ? bytes - bound : 0;
-}
-
 static uint64_t distance(uint64_t a, uint64_t b) {
     return a > b ? a - b : b - a;
 }
@@ -239,8 +235,8 @@ static enum share_state next_state(const Mr__VhostMemory *m, uint64_t backlog_li
 /* A host passes its share with its last message, and may have filled the backlog before it got a share.
  * Neither must stop the other hosts. */
 static uint64_t overshoot_bytes(const struct shares *all, const Mr__VhostMemory *m) {
-    uint64_t last_message = MIN(excess(used_bytes(m), m->share_bytes), all->message_bytes_max);
-    uint64_t stored_before = excess(used_bytes(m), all->backlog_limit / 8 * 7);
+    uint64_t last_message = MIN(saturating_sub(used_bytes(m), m->share_bytes), all->message_bytes_max);
+    uint64_t stored_before = saturating_sub(used_bytes(m), all->backlog_limit / 8 * 7);
     return MAX(last_message, stored_before);
 }
 
@@ -262,7 +258,7 @@ static void review_account(struct shard *s, struct vhost_account *a) {
     struct shares *all = &s->shares;
     Mr__VhostMemory *m = &a->node;
     m->exchange_bytes = exchange_bytes(s, a->prefix);
-    m->others_bytes = excess(all->node_bytes, used_bytes(m));
+    m->others_bytes = saturating_sub(all->node_bytes, used_bytes(m));
     if (all->apply) {
         m->share_bytes = vhost_share(all->backlog_limit, m->others_bytes);
         all->overshoot_bytes += overshoot_bytes(all, m);

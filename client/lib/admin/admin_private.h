@@ -9,6 +9,11 @@
 #include "client/lib/admin/admin.h"
 #include "client/lib/session/session.h"
 
+static inline int64_t left_ms(usec_t deadline) {
+    usec_t left = deadline - clock_now();
+    return left > 0 ? left / USEC_MS : 0;
+}
+
 /* Convert the response to a request of this case into its public struct. *out, a pointer to that struct, is
  * for mr_info_free. Takes ownership of the response. MR_EPROTOCOL: it is of another kind. */
 int info_read(Mr__Request__WhatCase what_case, Mr__Response *response, void *out, mr_error *error);

@@ -13,11 +13,6 @@
 
 enum { ATTEMPTS = 16 }; /* a third one is needed only if others keep creating and deleting the mailbox */
 
-static int64_t left_ms(usec_t deadline) {
-    usec_t left = deadline - clock_now();
-    return MAX(left, 0) / USEC_MS;
-}
-
 /* Fails if the program could not use the mailbox for what its settings ask. */
 static int check_fit(const char *mailbox, const struct redeclaration *r, mr_error *error) {
     const struct setting *refused = redeclare_refusal(r);

@@ -49,6 +49,13 @@ static int by_name(const void *a, const void *b) {
     return strcmp(**x, **y);
 }
 
+const mr_mailbox_info *internal_mailbox_in(const mr_mailbox_list *list, const char *name) {
+    const mr_mailbox_info *key = &(mr_mailbox_info){.name = name};
+    const mr_mailbox_info *const *found =
+        list && list->count ? bsearch(&key, list->mailboxes, list->count, sizeof(void *), by_name) : NULL;
+    return found ? *found : NULL;
+}
+
 void peeked_read(struct info *info, const Mr__PeekedMessage *in, mr_peeked *m) {
     mr_header *headers = info_piece(info, in->n_headers * sizeof *headers);
     for (size_t i = 0; i < in->n_headers; i++) {

@@ -30,11 +30,6 @@ static int user_name_check(const char *name, mr_error *error) {
 
 /* --- reading the table -------------------------------------------------------- */
 
-static int64_t left_ms(usec_t deadline) {
-    usec_t left = deadline - clock_now();
-    return left > 0 ? left / USEC_MS : 0;
-}
-
 /* name: the user that is needed; "": all. size may be NULL. Free *out with users_free, also after an error. */
 static int table_read(mr_client *c, const char *name, usec_t deadline, struct users *out, Mr__UsersSize *size,
                       mr_error *error) {

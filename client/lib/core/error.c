@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 
+#include "base/text.h"
 #include "client/lib/core/core.h"
 #include "model/settings/settings.h"
 
@@ -42,10 +42,7 @@ int error_set(mr_error *error, int code, const char *format, ...) {
         return code;
     error->code = code;
     error->advice = mr_error_advice(code);
-    va_list args;
-    va_start(args, format);
-    vsnprintf(error->text, sizeof error->text, format, args);
-    va_end(args);
+    TEXT_FORMAT(error->text, sizeof error->text, format);
     return code;
 }
 

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Allocates and frees the results of requests. */
-#include <stdarg.h>
 #include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/text.h"
 #include "base/xalloc.h"
 #include "client/lib/core/info.h"
 
@@ -34,10 +34,7 @@ void *info_piece(struct info *info, size_t size) {
 
 const char *info_format(struct info *info, const char *format, ...) {
     char text[INFO_TEXT_BYTES];
-    va_list args;
-    va_start(args, format);
-    vsnprintf(text, sizeof text, format, args);
-    va_end(args);
+    TEXT_FORMAT(text, sizeof text, format);
     return info_text(info, text);
 }
 

@@ -426,10 +426,6 @@ static void add_letter(struct redrive *r, mr_message *m) {
 
 /* ---- all messages ---- */
 
-static uint64_t excess(uint64_t a, uint64_t b) {
-    return a > b ? a - b : 0;
-}
-
 static uint64_t handled(const struct redrive *r) {
     return r->moved + r->held_count;
 }
@@ -459,14 +455,15 @@ static bool count_rest(struct redrive *r, const mr_mailbox_info *m, struct rest 
                 return false;
             if (!r->published[i])
                 r->published[i] = q->published + 1;
-            uint64_t old = excess(q->ready + q->leased, excess(q->published + 1, r->published[i]));
+            uint64_t old =
+                saturating_sub(q->ready + q->leased, saturating_sub(q->published + 1, r->published[i]));
             left += old;
             leased += MIN(q->leased, old);
             rest->delayed += q->delayed + p->scheduled;
         }
     }
-    rest->with_others = has_untaken(r) ? 0 : excess(leased, r->held_count);
-    rest->movable = excess(left, r->held_count + rest->with_others);
+    rest->with_others = has_untaken(r) ? 0 : saturating_sub(leased, r->held_count);
+    rest->movable = saturating_sub(left, r->held_count + rest->with_others);
     return true;
 }
 

@@ -171,21 +171,13 @@ bool view_prefetch(struct cluster_view *v, const char *const *names, size_t coun
     return !flight.error.code;
 }
 
-static int listed_compare(const void *name, const void *item) {
-    return strcmp(name, (*(const mr_mailbox_info *const *)item)->name);
-}
-
 const mr_mailbox_info *view_find(struct cluster_view *v, const char *name, mr_error *error) {
     struct view_entry *e = v->all ? entry_find(v, name) : entry_for(v, name);
     if (!v->all && !is_answered(&e->mailbox) && !error->code)
         look_up_or_list(v, &e->mailbox, error);
     if (e && is_answered(&e->mailbox))
         return e->mailbox.info;
-    if (!v->all)
-        return NULL;
-    const mr_mailbox_info *const *listed =
-        bsearch(name, v->all->mailboxes, v->all->count, sizeof(void *), listed_compare);
-    return listed ? *listed : NULL;
+    return internal_mailbox_in(v->all, name);
 }
 
 /* ---- exchanges ---- */
