@@ -302,8 +302,8 @@ static void decide(struct control *c, struct op *op, enum verdict v, usec_t now)
     next.last_epoch = best->last_epoch;
     next.last_index = best->last_index;
     /* An even older leader may still deliver, too. */
-    usec_t lease = c->options.lease ? c->options.lease : REPLICA_LEASE_US;
-    next.wait_lease = (r->wait_lease && now - op->watch->epoch_at < 2 * lease) || may_deliver(c, op, r);
+    next.wait_lease =
+        (r->wait_lease && now - op->watch->epoch_at < 2 * REPLICA_LEASE_US) || may_deliver(c, op, r);
     xgrow(&c->ready, &c->ready_capacity, c->ready_count + 1, sizeof *c->ready);
     c->ready[c->ready_count++] = (struct record_change){.partition = op->watch->partition,
                                                         .base_version = op->base_version,

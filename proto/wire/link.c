@@ -110,7 +110,7 @@ static struct link *link_make(struct loop *loop, const struct link_options *opti
     if (!loop->direct)
         loop->direct = aio_new(NULL, NULL);
     loop->attached++;
-    loop->stats->links++;
+    loop->stats.links++;
     return link;
 }
 
@@ -399,7 +399,7 @@ void link_free_if_ended(struct link *link) {
     link_shares_free(link);
     tls_free(link->tls);
     loop->attached--;
-    loop->stats->links--;
+    loop->stats.links--;
     free(link);
 }
 

@@ -210,7 +210,7 @@ static bool head_is_refused(struct link *link, const struct head *h) {
                  o->header_bytes);
     else
         return false;
-    link->loop->stats->refused_frames++;
+    link->loop->stats.refused_frames++;
     link_refuse(link, code, "%s", text);
     return true;
 }
@@ -223,12 +223,12 @@ static void deliver(struct link *link, const struct head *h, struct body *body) 
                           .body = body};
     loop_charge(link->loop, body ? body->size : 0);
     if (h->reserved && !link_shares_restore(link, h->reserved, &frame)) {
-        link->loop->stats->refused_frames++;
+        link->loop->stats.refused_frames++;
         link_refuse(link, ERR_PROTOCOL, "malformed frame: type %u, reserved %u", h->type, h->reserved);
         body_drop(frame.body);
         return;
     }
-    link->loop->stats->frames_in++;
+    link->loop->stats.frames_in++;
     turn_doing(link->loop, frame_name(h->type), link->peer);
     bool is_for_owner = !silence_takes_frame(&link->silence, &frame) && !link_shares_take_frame(link, &frame);
     if (is_for_owner && link->options.handlers->frame)
@@ -353,15 +353,15 @@ static void show_progress(struct link *link, bool inside_frame) {
 /* data: where the received bytes are, with TLS. */
 static void received(struct link *link, const uint8_t *data, size_t count) {
     struct link_rx *rx = &link->rx;
-    link->loop->stats->bytes_in += count;
+    link->loop->stats.bytes_in += count;
     rx->heard = loop_now(link->loop);
-    uint64_t frames = link->loop->stats->frames_in;
+    uint64_t frames = link->loop->stats.frames_in;
     if (rx->cipher && link->state != LINK_CLOSING)
         link_tls_received(link, data, count);
     else if (link->state == LINK_OPEN)
         link_rx_parse(link, count);
     if (link->options.shows_progress && link->level)
-        show_progress(link, link_partial_bytes(link) > 0 || frames == link->loop->stats->frames_in);
+        show_progress(link, link_partial_bytes(link) > 0 || frames == link->loop->stats.frames_in);
     if (link->state != LINK_CLOSING)
         return;
     /* A closing link accepts no more frames: discard what arrives. */
@@ -374,7 +374,7 @@ static void received(struct link *link, const uint8_t *data, size_t count) {
 /* A body is charged to the turn only when it is complete, so the received bytes need a limit of their own.
  * began: the loop's bytes_in before this event. */
 static bool turn_has_room(const struct link *link, uint64_t began) {
-    return link->loop->turn_bytes < LOOP_TURN_BYTES_MAX && link->loop->stats->bytes_in - began < LOOP_TURN_BYTES_MAX;
+    return link->loop->turn_bytes < LOOP_TURN_BYTES_MAX && link->loop->stats.bytes_in - began < LOOP_TURN_BYTES_MAX;
 }
 
 /* Receive everything that is available, as long as it fills the offered space. */
@@ -398,7 +398,7 @@ static int receive_records(struct link *link, uint64_t began, size_t *count) {
 /* Often more of the body is available already. `count`: bytes of the last receive. */
 static int receive_directly(struct link *link, size_t *count) {
     int rv = 0;
-    uint64_t began = link->loop->stats->bytes_in - *count;
+    uint64_t began = link->loop->stats.bytes_in - *count;
     if (link->tls && link->state == LINK_OPEN)
         return receive_records(link, began, count);
     size_t offered = link->rx.posted;

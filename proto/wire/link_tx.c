@@ -151,7 +151,7 @@ static enum err push_frame(struct link *link, uint16_t type, size_t header_size,
     }
     if (type == FRAME_APPENDS)
         sent_shares_unpin(&link->sent_shares);
-    link->loop->stats->frames_out++;
+    link->loop->stats.frames_out++;
     link->rx.unanswered = 0;
     silence_note_sent(&link->silence);
     loop_defer(link->loop, &link->deferred);
@@ -238,7 +238,7 @@ static void on_send_error(struct link *link, int rv) {
 /* `count` bytes were sent: remove them from the queue. */
 static void sent(struct link *link, size_t count) {
     struct link_tx *tx = &link->tx;
-    link->loop->stats->bytes_out += count;
+    link->loop->stats.bytes_out += count;
     if (link->tls) { /* bytes stay in the queue until all their records are sent */
         tx->records_sent += count;
         count = tx->records_sent == tx->records.size ? tx->sealed : 0;

@@ -61,7 +61,6 @@ struct loop *loop_try_new(const struct loop_options *options) {
     struct loop *loop = xcalloc(1, sizeof *loop);
     if (options)
         loop->options = *options;
-    loop->stats = loop->options.stats ? loop->options.stats : &loop->own_stats;
     loop->inbox_fd = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
     loop->epoll_fd = loop->inbox_fd < 0 ? -1 : epoll_create1(EPOLL_CLOEXEC);
     /* Each write to the inbox's counter is an edge, so it never has to be read. */
@@ -171,7 +170,7 @@ static void inbox_fire(struct loop *loop) {
         loop->first = event->next;
         if (!loop->first)
             loop->last = NULL;
-        loop->stats->events++;
+        loop->stats.events++;
         turn_doing(loop, "events", NULL);
         event->fire(event);
     }
@@ -315,7 +314,7 @@ static bool needs_poll(const struct loop *loop) {
 }
 
 void loop_turn(struct loop *loop, usec_t wait) {
-    struct loop_stats *stats = loop->stats;
+    struct loop_stats *stats = &loop->stats;
     struct epoll_event ready[READY_MAX];
     int count = needs_poll(loop) ? wait_for_event(loop, wait, ready) : 0;
     usec_t next = timers_next(loop), previous_turn = loop->now;
@@ -386,11 +385,11 @@ uint64_t loop_random(struct loop *loop, uint64_t below) {
 }
 
 const struct loop_stats *loop_stats(const struct loop *loop) {
-    return loop->stats;
+    return &loop->stats;
 }
 
 void loop_count(const struct loop *loop) {
-    const struct loop_stats *s = loop->stats;
+    const struct loop_stats *s = &loop->stats;
     counters_set(COUNTER_received_frames, s->frames_in);
     counters_set(COUNTER_received_bytes, s->bytes_in);
     counters_set(COUNTER_sent_frames, s->frames_out);

@@ -92,7 +92,6 @@ struct loop_stats {
 struct loop_options {
     void (*turn)(void *ctx, struct loop *loop); /* step 5; NULL: none */
     void *ctx;
-    struct loop_stats *stats; /* where to count, such as shared memory; NULL: in the loop */
     bool auxiliary;           /* not the process's main loop: no alarm.h, no turns in base/counters.h */
 };
 

@@ -17,8 +17,7 @@ struct nng_aio;
 
 struct loop {
     struct loop_options options;
-    struct loop_stats *stats;
-    struct loop_stats own_stats;
+    struct loop_stats stats;
 
     _Atomic(struct loop_event *) inbox; /* stack, newest first */
     int inbox_fd;

@@ -89,7 +89,6 @@ struct loop *loop_new(const struct loop_options *options) {
     if (l->process)
         l->process->loop = &l->loop;
     l->loop.options = *options;
-    l->loop.stats = &l->loop.own_stats;
     l->loop.rng.state = rng_next(&l->sim->rng);
     l->turn_at = USEC_NEVER;
     clock_set(l);
@@ -179,7 +178,7 @@ uint64_t loop_random(struct loop *loop, uint64_t below) {
     return rng_below(&loop->rng, below);
 }
 const struct loop_stats *loop_stats(const struct loop *loop) {
-    return loop->stats;
+    return &loop->stats;
 }
 void loop_count(const struct loop *loop) {
     (void)loop;
