@@ -3,7 +3,6 @@
  * controller to `cluster status` and `explain`. */
 #include "amqp/server.h"
 #include "base/log.h"
-#include "model/route.h"
 
 #define REPORT_USEC (1 * USEC_S) /* between two reports of a host */
 

@@ -6,10 +6,8 @@
 #include <stdio.h>
 
 #include "base/minmax.h"
-#include "mailbox/annotate.h"
 #include "mailbox/deaths.h"
 #include "model/annotations.h"
-#include "model/dead_letter_key.h"
 #include "model/death_headers.h"
 #include "proto/batch_body.h"
 

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Dying messages, and the intents that say where they go. dead_letters.c explains the steps. */
 #include <stdlib.h>
-#include <string.h>
 
 #include <utlist.h>
 

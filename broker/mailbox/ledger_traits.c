@@ -4,7 +4,6 @@
  * all if it is 0 for every message, once if it is the same, and else once for each message.
  */
 #include <stdlib.h>
-#include <string.h>
 
 #include "base/body.h"
 #include "base/check.h"

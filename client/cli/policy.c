@@ -7,7 +7,6 @@
 #include "base/expression.h"
 #include "client/cli/price.h"
 #include "client/definitions/document.h"
-#include "client/json/arguments.h"
 #include "client/json/policy.h"
 #include "client/lib/admin/admin.h"
 #include "model/policies.h"

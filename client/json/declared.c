@@ -2,11 +2,9 @@
 #include "client/json/declared.h"
 
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "base/text.h"
-#include "base/xalloc.h"
 #include "client/json/json.h"
 #include "client/lib/admin/admin.h"
 

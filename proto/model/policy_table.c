@@ -4,7 +4,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/level.h"
 #include "base/search.h"
 #include "base/xalloc.h"
 

@@ -17,7 +17,6 @@
 #include "client/json/tally.h"
 #include "client/lib/proxy/proxy.h"
 #include "front/access.h"
-#include "model/settings/settings.h"
 
 enum {
     COUNT_MS = 1000,       /* deadline of a request for counts */

@@ -7,7 +7,6 @@
 
 #include "base/hash.h"
 #include "base/xalloc.h"
-#include "model/settings/settings.h"
 #include "model/status/growth.h"
 #include "model/status/states.h"
 #include "wire/loop.h"

@@ -4,7 +4,6 @@
 
 #include "admin/management/exchange_figures.h"
 #include "admin/management/inquiry.h"
-#include "client/json/json.h"
 #include "client/lib/admin/admin.h"
 #include "model/exchange_arguments.h"
 #include "model/status/states.h"

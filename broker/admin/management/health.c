@@ -4,7 +4,6 @@
 
 #include "admin/management/inquiry.h"
 #include "client/json/json.h"
-#include "client/lib/admin/admin.h"
 #include "model/status/states.h"
 
 enum { LISTENERS = 6, PORT_MAX = 65535, DAY_S = 86400 };

@@ -2,7 +2,6 @@
 #include "amqp/v091/x_death.h"
 
 #include "amqp/death_annotations.h"
-#include "amqp/value.h"
 #include "front/table.h"
 #include "model/death_headers.h"
 

@@ -5,7 +5,6 @@
 #include <string.h>
 
 #include "amqp/arguments.h"
-#include "amqp/message.h"
 #include "amqp/v10/terminus.h"
 #include "client/lib/admin/admin.h"
 

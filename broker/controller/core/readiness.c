@@ -13,9 +13,7 @@
 
 #include <inttypes.h>
 #include <stdio.h>
-#include <stdlib.h>
 
-#include "base/level.h"
 #include "base/text.h"
 #include "base/xalloc.h"
 #include "cluster/claims.h"

@@ -1,10 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 /* The gateway's identity, lease and site. */
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
-#include "base/xalloc.h"
 #include "gateway/context/context.h"
 
 uint64_t gateway_next_number(struct gateway *g) {

@@ -6,7 +6,6 @@
  *
  * The lookup also carries the settings to the gateway, so the report of ignored ones costs no request.
  */
-#include "base/minmax.h"
 #include "client/lib/admin/admin_private.h"
 #include "model/settings/mismatch.h"
 #include "model/settings/redeclare.h"

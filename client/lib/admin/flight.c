@@ -7,7 +7,6 @@
 #include <stdlib.h>
 
 #include "base/minmax.h"
-#include "base/now.h"
 #include "base/xalloc.h"
 #include "client/lib/admin/admin_private.h"
 

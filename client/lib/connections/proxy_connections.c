@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "client/lib/admin/admin.h"
 #include "client/lib/connections/connections.h"
 #include "client/lib/consume/consume.h"
 #include "client/lib/session/session.h"

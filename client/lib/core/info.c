@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Allocates and frees the results of requests. */
 #include <stddef.h>
-#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/text.h"

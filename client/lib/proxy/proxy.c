@@ -8,7 +8,6 @@
 #include "client/lib/publish/publish.h"
 #include "client/lib/session/session.h"
 #include "model/exchange_news.h"
-#include "model/password.h"
 #include "model/password_turns.h"
 #include "wire/settings_message.h"
 

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "client/lib/tools/recover.h"
 
-#include "client/lib/admin/admin.h"
 #include "client/lib/session/session.h"
 #include "model/status/states.h"
 #include "wire/unreadable.h"

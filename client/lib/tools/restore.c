@@ -12,7 +12,6 @@
 #include "base/xalloc.h"
 #include "client/lib/admin/admin.h"
 #include "client/lib/publish/publish.h"
-#include "client/lib/session/session.h"
 #include "client/lib/tools/tools.h"
 #include "model/settings/settings.h"
 #include "proto/batch_parts.h"
