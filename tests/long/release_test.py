@@ -23,7 +23,8 @@ import harness  # noqa: E402
 
 README = (harness.ROOT / 'README.md').read_text().replace('x86_64', platform.machine())
 CHECK = re.search(r'`(sha256sum .*?)`', README)[1]
-GLIBC = re.compile(r'ld-linux.*|lib(c|m|dl|rt|pthread|resolv|nss_\w+|gcc_s)\.so.*')  # it loads libgcc_s for stacks
+# glibc loads libgcc_s for stacks, and UTF-16.so for iconv.
+GLIBC = re.compile(r'ld-linux.*|lib(c|m|dl|rt|pthread|resolv|nss_\w+|gcc_s)\.so.*|UTF-16\.so')
 IN_DEBIAN = harness.ROOT / 'tests/long/in_debian'
 ARCHIVE = f'*-linux-{platform.machine()}.tar.gz'
 ARM64 = '*-linux-aarch64.tar.gz'
@@ -168,7 +169,8 @@ class Installed(harness.Case):
         return output.removesuffix(DONE)
 
     def first_message(self):
-        self.assertIn('two coffees\none tea\n', self.type(block('run', 'mailroomd &')))
+        # The node's greeting can come between the two lines.
+        self.assertRegex(self.type(block('run', 'mailroomd &')), r'(?s)two coffees\n.*one tea\n')
 
     def daemons(self):
         """The folders in /proc of all processes of mailroomd in the shell's network."""
@@ -314,7 +316,7 @@ class Arm64(Unpacking):
         output = harness.run(['unshare', '--map-root-user', '--net', '--pid', '--mount-proc', '--kill-child',
                               'env', '-i', 'PATH=/usr/bin:/usr/sbin', 'bash', '-ec', script],
                              cwd=self.archive, timeout=300).stdout
-        self.assertRegex(output, r'(?s)two coffees\none tea\n.*hello\n.*kept\n$')
+        self.assertRegex(output, r'(?s)two coffees\n.*one tea\n.*hello\n.*kept\n$')
 
 
 if __name__ == '__main__':
