@@ -239,7 +239,7 @@ struct opening {
     mr_consumer_options options;
     char name[3 * CHANNEL_TEXT_BYTES];
     bool nowait, for_replies;
-    bool stream_arguments;     /* it has some; other queues ignore them */
+    bool stream_arguments;     /* it has some; other queues refuse them */
     const char *wrong_reading; /* from reading_of_arguments */
 };
 
@@ -283,12 +283,13 @@ static void run_open(struct call *call) {
         return;
     if (q->settings.stream && !prepare_for_stream(o))
         return;
-    if (!q->settings.stream && o->stream_arguments)
-        log_event(
-            LOG_WARN, EVENT_DECLARE_MISMATCH, q->mailbox,
-            "user '%s' consumes queue '%s' with arguments for streams; they have no effect, and its acks "
-            "remove messages",
-            call->by.user, q->name);
+    if (!q->settings.stream && o->stream_arguments) { /* its acks would remove the workers' jobs */
+        declare_fail(&call->by, AMQP_PRECONDITION_FAILED,
+                     "invalid arg: queue '%s' in vhost '%s' is no stream, so it takes neither " STREAM_OFFSET
+                     " nor x-stream-filter",
+                     q->name, call->by.vhost);
+        return;
+    }
     o->options.subscription = q->subscription[0] ? q->subscription : NULL;
     o->options.owner = call->owned ? call->owned->temporary : NULL;
     int code = mr_consumer_open(call->by.client, q->mailbox, &o->options, MR_TIMEOUT_DEFAULT,

@@ -128,8 +128,25 @@ class Streams(harness.Case):
                                         ({START: 0}, 'missing', 'not-found')):
             with self.assertRaisesRegex(LinkDetached, cause):
                 self.link(filters, address)
-        Reader(self.pika, 'plain', {OFFSET: 'ignored'})
-        harness.until(lambda: "'plain' with arguments for streams" in self.cluster.nodes[0].log(), 'the warning')
+
+    def test_a_reader_of_a_queue_is_refused_and_takes_no_job(self):
+        self.cluster.cli('mailbox create jobs --retain 1h')
+        self.cluster.cli('publish jobs live')
+        for arguments in {OFFSET: 'first'}, {'x-stream-filter': 'eu'}:
+            with self.assertRaisesRegex(ChannelClosedByBroker, '406.*no stream'):
+                Reader(self.pika, 'jobs', arguments)
+        worker = Reader(self.pika, 'jobs', {'x-priority': 1})
+        worker.wait(lambda: worker.got)
+        self.assertFalse(worker.got[0][0].redelivered)
+
+    def test_a_position_is_refused_where_it_would_have_no_effect(self):
+        self.cluster.cli('mailbox create kept --retain 1h')
+        self.channel.queue_declare('early/billing', durable=True)
+        self.channel.queue_declare('early', durable=True, arguments={'x-queue-type': 'stream'})
+        for name in 'kept/audit', 'early/billing':
+            with self.assertRaisesRegex(ChannelClosedByBroker, '406.*no subscription of a stream'):
+                self.pika.channel().queue_declare(name, durable=True, arguments={OFFSET: 'first'})
+            self.channel.queue_declare(name, durable=True)
 
     def test_the_broker_sets_the_offset(self):
         self.publish(headers={OFFSET: 77, 'n': 1}, expiration='1', priority=1)
@@ -266,7 +283,7 @@ class Streams(harness.Case):
     def test_a_position_without_its_stream_is_refused_until_the_stream_exists(self):
         position = {'durable': True, 'arguments': {OFFSET: 'first'}}
         with self.assertRaisesRegex(ChannelClosedByBroker, '404.*declare the stream first'):
-            self.channel.connection.channel().queue_declare('later/billing', **position)
+            self.pika.channel().queue_declare('later/billing', **position)
         self.channel.queue_declare('later', durable=True, arguments={'x-queue-type': 'stream'})
         self.channel.basic_publish('', 'later', b'early')
         self.channel.queue_declare('later/billing', **position)
