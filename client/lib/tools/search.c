@@ -243,9 +243,7 @@ static const void *search_end(struct search *s, mr_error *error) {
     return s->error.code ? NULL : info_public(s->info);
 }
 
-static void note_nothing_found(struct search *s, const char *mailbox) {
-    NOTE(s->info, s->notes, "found no match in '%s'. A settled message is found only while --retain keeps it",
-         mailbox);
+static void note_what_counts(struct search *s) {
     if (s->filter.id)
         note_add(
             s->info, s->notes,
@@ -256,6 +254,12 @@ static void note_nothing_found(struct search *s, const char *mailbox) {
             s->info, s->notes,
             "a key comes from 'publish --key', mr_publication.key, or group-id in AMQP. AMQP's routing key "
             "does not count");
+}
+
+static void note_nothing_found(struct search *s, const char *mailbox) {
+    NOTE(s->info, s->notes, "found no match in '%s'. A settled message is found only while --retain keeps it",
+         mailbox);
+    note_what_counts(s);
 }
 
 static void match_read(struct info *info, const Mr__PeekedMessage *in, mr_match *out) {
@@ -319,6 +323,8 @@ int mr_mailbox_remove(mr_client *c, const char *mailbox, const mr_filter *filter
              out->dying);
     if (out->uncertain)
         note_add(s.info, s.notes, "all matches are removed, but a failover may have made the counts too low");
+    else if (!out->scheduled && !out->stored && !out->aside && !out->running)
+        note_what_counts(&s);
     *removed = search_end(&s, error);
     return s.error.code;
 }

@@ -2,6 +2,7 @@
 """mailbox peek and mailbox purge find and remove the messages with one id or key, and no others."""
 
 import json
+from unittest.mock import ANY
 
 import pika
 
@@ -11,7 +12,8 @@ from harness import bodies, until
 
 
 def counts(scheduled=0, stored=0, running=0, **more):
-    return dict(scheduled=scheduled, stored=stored, running=running, **more)
+    found = dict(scheduled=scheduled, stored=stored, running=running, **more)
+    return found if any(found.values()) else {**found, 'notes': [ANY]}  # the note says what counts as an id or key
 
 
 class Steps(asides.Steps):
@@ -63,6 +65,9 @@ class OneNode(Steps):
         self.assertRegex(result.stderr, '(?s)--retain.*x-deduplication-header.*message_id')
         self.assertIn('group-id', self.do('mailbox peek @ --key order').stderr)
         self.assertEqual(self.do('mailbox peek @ --id 4711').stderr, '')
+        for options in '', '--scheduled':
+            self.assertIn('message_id', self.do(f'mailbox purge @ --id order {options}').stderr)
+        self.assertEqual(self.do('mailbox purge @ --id 4711').stderr, '')
 
     def test_a_long_result_is_cut_with_a_warning(self):
         self.do('mailbox create @ --partitions 3', 'publish @ job --key ada --count 150')
