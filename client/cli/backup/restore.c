@@ -627,7 +627,8 @@ const struct command command_restore = {
     "With --vhost, only that virtual host is restored, without users.\n"
     "  --mailbox NAME  only this mailbox, also if it still exists, with its bindings and a lost aside;\n"
     "                  may be repeated\n"
-    "  --again         also bring back messages that consumers have processed since the backup\n"
+    "  --again         a first restore also brings back the messages that consumers have processed\n"
+    "                  since the backup; with this option, a repeat does so too\n"
     "  --skip-damaged  go on after damaged or missing lines, and use edited definitions\n"
     "  --dry-run       change nothing, but check all files, and print what would change\n"
     "  --yes           restore even if that removes messages (also: --accept-loss)\n",
