@@ -29,6 +29,8 @@ static struct text real_text(size_t count) {
     FILE *in = popen(command, "r"), *out = fopen(path, "w");
     cr_assert(in && out);
     while (t.count < count && (got = getline(&line, &size, in)) > 0) {
+        if (got == 1 && t.count == count - 1) /* publish --lines leaves out empty lines at the end */
+            continue;
         fwrite(line, 1, (size_t)got, out);
         line[got - 1] = 0;
         t.lines[t.count++] = strdup(line);
