@@ -105,6 +105,7 @@ struct log {
     uint64_t applied;      /* highest index that a replica has applied */
     /* An entry since the last batch that was lost before its commit, and may have used offsets; 0: none. */
     uint64_t lost_uncommitted;
+    uint64_t first_settings; /* the index of the first SETTINGS entry; 0: there is none yet */
     bool has_lost_offsets; /* a later batch has shown that such an entry did */
     uint64_t active_epoch; /* highest epoch that had an active leader */
     struct origin *offsets;
