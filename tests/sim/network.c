@@ -329,7 +329,9 @@ static struct packet *apply_faults(struct stream *st, int to, struct packet *p, 
     for (struct packet *next; p; p = next) {
         next = p->next;
         bool may_lose = may_be_lost(st, p->type);
-        if (may_lose && (p->lost || sim_chance(&s->rng, s->swarm.lost))) {
+        bool is_struck = may_lose && (p->lost || sim_chance(&s->rng, s->swarm.lost));
+        /* The end of a repair is lost only with its connection. The controller then forgets the damage. */
+        if (is_struck && !p->ends_repair) {
             sim_count(s, FAULT_message_lost);
             p->next = NULL;
             packets_free(p);

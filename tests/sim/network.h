@@ -19,7 +19,8 @@ struct packet {
     struct body *body;   /* may be NULL */
     size_t header_size;
     uint16_t type;
-    bool lost; /* a script wants to drop it */
+    bool lost;        /* a script wants to drop it */
+    bool ends_repair; /* it reports a repair, which a shard does only once */
     uint8_t header[];
 };
 

@@ -277,6 +277,13 @@ static void keep_form(const struct link *link, struct packet *p, const struct bo
     p->body = body_join(body_head(sent), body_tail(sent));
 }
 
+static bool has_mended(const Mr__Reports *m) {
+    for (size_t i = 0; i < m->n_reports; i++)
+        if (m->reports[i]->kind == MR__REPORT_KIND__REPORT_MENDED)
+            return true;
+    return false;
+}
+
 enum err link_send(struct link *link, uint16_t type, const ProtobufCMessage *header,
                    struct body *const *bodies, size_t count) {
     /* before packing: a script may change the message */
@@ -296,6 +303,7 @@ enum err link_send(struct link *link, uint16_t type, const ProtobufCMessage *hea
         link->unsent_shared_bytes = 0;
     }
     p->lost = lost;
+    p->ends_repair = type == FRAME_REPORTS && has_mended((const Mr__Reports *)header);
     return queue(link, p);
 }
 
