@@ -65,14 +65,18 @@ static struct position proven_by(const struct process *p, uint32_t number) {
     return proven;
 }
 
-static struct position proven_end(const struct process *p) {
+static uint32_t newest_segment(const struct process *p) {
     uint32_t newest = 0;
     for (size_t i = 0; i < mem_disk_count(p->disk); i++) {
         uint32_t number = store_name_parse(mem_disk_name(p->disk, i));
         newest = number > newest ? number : newest;
     }
+    return newest;
+}
+
+static struct position proven_end(const struct process *p) {
     struct position proven = {0};
-    for (; newest && !proven.segment; newest--)
+    for (uint32_t newest = newest_segment(p); newest && !proven.segment; newest--)
         proven = proven_by(p, newest);
     return proven;
 }
@@ -123,12 +127,21 @@ static bool any_byte(struct process *p, struct spot *out) {
     return bytes[out->from]; /* zeros are mostly unused space */
 }
 
+/* Whether the spot hits the seal of a segment whose successor was the newest one, and is deleted. */
+static bool hides_deletion(struct process *p, const struct spot *spot) {
+    if (spot->segment < newest_segment(p))
+        return false;
+    struct segment_view v = view_segment(p, spot->segment);
+    scan_free(&v.scan);
+    return v.sealed && spot->to > v.header.data_bytes;
+}
+
 static bool any_sector(struct process *p, struct spot *out) {
     if (!any_byte(p, out) || !out->segment)
         return false;
     out->from -= out->from % SECTOR_BYTES;
     out->to = out->from + SECTOR_BYTES;
-    return true;
+    return !hides_deletion(p, out);
 }
 
 /* Only the seal of the segment before shows that the newest one has existed. */
