@@ -37,11 +37,15 @@ static void shun(struct control *c, member_t member, usec_t now) {
 
 static bool others_can(const struct control *c, const struct watch *w, const struct replica_set *set,
                        member_t leader, usec_t now) {
+    /* A copy's wait for room ends only when a leader sends entries. So the wait is no obstacle to replacing a
+     * leader that is overdue: that leader may be unable to send any, and the copy may need none. */
+    bool is_overdue = w->led_rounds > 0;
+    conditions_t ignored = is_overdue ? CONDITION_COPY_NO_DISK | CONDITION_COPY_NO_MEMORY : 0;
     uint32_t able = 0;
     for (uint32_t i = 0; i < set->count; i++) {
         member_t m = set->members[i];
-        if (m != leader)
-            able += fitness_for(FIT_TO_COMMIT, control_conditions(c, m, w->partition, now)).allowed;
+        conditions_t conditions = control_conditions(c, m, w->partition, now) & ~ignored;
+        able += m != leader && fitness_for(FIT_TO_COMMIT, conditions).allowed;
     }
     return able * 2 > set->count;
 }

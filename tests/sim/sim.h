@@ -170,7 +170,7 @@ struct node {
     uint64_t ended_runs; /* by a kill of the whole node, or a loss of power */
     uint64_t disk_bytes;    /* for all its shards; 0: unlimited */
     uint64_t foreign_bytes; /* the part of the disk that another program has taken */
-    usec_t copy_refused_at; /* when a replica last had no room for its copy or an append; 0: never */
+    usec_t copy_refused_at; /* when a replica last had no room for its copy; 0: never */
     uint64_t relayed_bytes;  /* sent to other nodes, on the links between gateways and shards */
     uint64_t received_bytes; /* in the bodies of appends and chunks, by its shards */
     unsigned host;           /* for SIM_HOST; 0: it has never moved */

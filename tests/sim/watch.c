@@ -2,7 +2,6 @@
 #include "watch.h"
 
 #include "base/check.h"
-#include "copies.h"
 #include "kept.h"
 #include "readers.h"
 #include "scripts.h"
@@ -221,8 +220,6 @@ void watch_after_receive(struct process *at, const struct frame *frame) {
         return;
     if (frame->body && (frame->type == FRAME_APPENDS || frame->type == FRAME_CHUNK))
         at->sim->nodes[at->node].received_bytes += frame->body->size;
-    if (frame->body && frame->type == FRAME_APPENDS && frame->body->size > space_free(at->sim, at->node))
-        at->sim->nodes[at->node].copy_refused_at = at->sim->now;
     if (frame->type == FRAME_RESTORE_PROMISE) {
         Mr__RestorePromise *m = mr__restore_promise__unpack(NULL, frame->header_size, frame->header);
         if (promise_was_lost && !promise_lost(at, m->partition)) {

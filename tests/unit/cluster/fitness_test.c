@@ -281,3 +281,27 @@ STORY(fitness, leaders_return_to_a_node_as_its_copies_have_read, story_new(3, 4)
                   done);
     }
 }
+
+/* ---- a leader that never becomes active ---- */
+
+static void leader_reports_for(struct story *s, enum control_report_kind kind, usec_t span) {
+    for (usec_t waited = 0; waited < span && record(s, 1)->leader == shard_of(1, 0); waited += MS(200)) {
+        report(s, (struct control_report){
+                      .kind = kind, .partition = 1, .from = shard_of(1, 0), .epoch = record(s, 1)->epoch});
+        world_run(s->world, MS(200));
+    }
+}
+
+STORY(fitness, a_waiting_copy_bars_a_hand_over_only_until_the_leader_is_overdue, three_replicas()) {
+    set_wait(s, 2, (struct copy_wait){.lacks_bytes = 1});
+    leader_reports_for(s, CONTROL_NO_COMMIT, MS(30000));
+    cr_assert_eq(record(s, 1)->epoch, 1, "an active leader stays");
+    for (unsigned node = 2; node <= 3; node++)
+        world_cut(s->world, shard_of(1, 0), shard_of(node, 0), true);
+    leader_reports_for(s, CONTROL_CANNOT, MS(200));
+    leader_reports_for(s, CONTROL_NO_COMMIT, MS(400));
+    cr_assert_eq(record(s, 1)->leader, shard_of(1, 0), "a new leader gets its time");
+    leader_reports_for(s, CONTROL_NO_COMMIT, MS(30000));
+    cr_assert_neq(record(s, 1)->leader, shard_of(1, 0));
+    expect_commit(s);
+}
