@@ -9,7 +9,7 @@ import re
 import subprocess
 import threading
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 
 import harness
@@ -173,17 +173,18 @@ def bind_and_publish(client: str, node: harness.Node, queue: str) -> None:
         connection.create_sender(f'/exchanges/amq.direct/{queue}').send(proton.Message(b'job', inferred=True))
 
 
-def service_after(fault: Callable[[harness.Cluster], object], cluster: harness.Cluster) -> Seconds:
+def service_after(fault: Callable[[harness.Cluster], object], clients: Sequence[str],
+                  cluster: harness.Cluster) -> Seconds:
     """Each node has a consumer of each kind, from before the fault. The last of the three counts."""
     queues = Queues(cluster.nodes[0])
     consumers = {(client, node): queues.attach(client, node, queues.declare(QUORUM))
-                 for client, node in itertools.product(CLIENTS, cluster.nodes)}
+                 for client, node in itertools.product(clients, cluster.nodes)}
     fault(cluster)
     began = time.monotonic()
     for (client, node), consumer in consumers.items():
         threading.Thread(target=bind_and_publish, args=(client, node, consumer.queue), daemon=True).start()
     return {client: {'service': max(consumers[client, node].time_of(1) for node in cluster.nodes) - began}
-            for client in CLIENTS}
+            for client in clients}
 
 
 def outage(seconds: float, cluster: harness.Cluster) -> None:
@@ -221,9 +222,10 @@ def measure(builds: dict[str, Path | None], beside_rabbitmq: bool, match: str, n
     """The clusters mostly wait, so all of them run side by side, once the last one has started."""
     stories: dict[str, Callable[[harness.Cluster], Seconds]] = {
         POWER: power_loss,
-        **{title: functools.partial(service_after, functools.partial(outage, seconds))
+        # A node that is cut off closes its AMQP clients, so their time would be that of their own reconnect.
+        **{title: functools.partial(service_after, functools.partial(outage, seconds), [LIBRARY])
            for title, seconds in OUTAGES.items()},
-        FORGOTTEN: functools.partial(service_after, lambda cluster: cluster.network.forget_connections())}
+        FORGOTTEN: functools.partial(service_after, lambda cluster: cluster.network.forget_connections(), CLIENTS)}
     with concurrent.futures.ThreadPoolExecutor(len(stories) * len(builds) + 1) as pool, \
             contextlib.ExitStack() as cleanup:
         runs = {(title, name): functools.partial(story, start_mailroom(cleanup, build))
