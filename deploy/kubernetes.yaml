@@ -53,7 +53,7 @@ spec:
           labelSelector: { matchLabels: { app: mailroom } }
       containers:
         - name: mailroom
-          image: mailroom:0.8.0 # built from deploy/Containerfile; put your registry in front
+          image: mailroom:0.9.0 # built from deploy/Containerfile; put your registry in front
           env:
             - { name: MAILROOMD_NODE, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
             - { name: NAMESPACE, valueFrom: { fieldRef: { fieldPath: metadata.namespace } } }

@@ -29,7 +29,7 @@ TAKE_LONG = (*(f'cluster:{name}' for name in SLOW_CLUSTER_TESTS), 'manual:site_i
              *system.marked('slow'))
 SHORT_NODES = ('manual:README.md', 'cluster:story', *system.marked('default'))
 FILE_SYSTEMS = ('xfs', 'ext4', 'btrfs')
-LAST_RELEASE = '0.7.0'
+LAST_RELEASE = '0.8.0'
 NEW_SEED = os.environ.get('TEST_SEED') or str(random.randrange(10 ** 4, 10 ** 9))
 TAKE_A_SEED = ('torture', 'mixed', 'library_threads', 'neighbours')
 READ_SOURCES = ('clang', 'lint', 'short-lint')  # they need the main build's generated files

@@ -109,9 +109,6 @@ static void on_frame(struct session *c, const struct frame *frame) {
         on_failure(s, m);
         return;
     }
-    bool changes = u->errand.kind != ERRAND_PEEK && u->errand.kind != ERRAND_SEARCH;
-    if (changes && s->level < GATE_SINGLE_MESSAGES && s->swarm.older_level)
-        sim_violation(s, "agreement", "errand %d is done at release level %u", (int)u->errand.kind, s->level);
     for (size_t i = 0; i < m->n_peeked; i++)
         support_check_found(s, m->peeked[i]);
     u->errand.count += m->removed ? m->removed->messages : 0;
@@ -233,11 +230,6 @@ void support_operator_tick(struct sim *s) {
         support_operator_begin(s, draw_errand(s));
     if (!u->errand.kind && s->publishers_stopped && o->audited < SUPPORT_KEYS)
         support_operator_begin(s, (struct errand){.kind = ERRAND_SEARCH, .key = ++o->audited});
-    bool is_refused = s->swarm.older_level && s->level < GATE_SINGLE_MESSAGES && u->is_closing;
-    if (is_refused && u->errand.kind) { /* the cluster may keep its level for good */
-        u->rewinds_count -= u->errand.kind == ERRAND_REWIND && !u->errand.dry_run;
-        u->errand.kind = ERRAND_NONE;
-    }
     if (u->errand.kind)
         send_copy(s);
 }

@@ -69,7 +69,8 @@ V0_4 = Release('0.4.0', '4608831e')
 V0_5 = Release('0.5.0', '054837f3')
 V0_6 = Release('0.6.0', '51bc326d')
 V0_7 = Release('0.7.0', 'f5e02095')
-ALL = V0_1, V0_2, V0_3, V0_4, V0_5, V0_6, V0_7
+V0_8 = Release('0.8.0', '24aeb807')
+ALL = V0_1, V0_2, V0_3, V0_4, V0_5, V0_6, V0_7, V0_8
 LAST = ALL[-1]  # the only one that this build works with; the others are for tests of stored data and of refusals
 CHOSEN = tuple(release for release in ALL if release.chosen)
 harness.OWN_COMMAND_LINES.update({release.mailroomd: release.mailroom for release in ALL if release is not LAST})
