@@ -9,7 +9,7 @@ static void read_known(const amqp_table_t *table, struct encoder *out) {
         amqp_table_entry_t *e = &table->entries[i];
         const struct argument null = {e->key.bytes, e->key.len};
         struct encoder one = {0};
-        if (!queue_argument_known(&null, false))
+        if (!queue_argument_known(&null, false) && !argument_named(&null, ARGUMENT_DEDUPLICATION))
             continue;
         if (arguments_from_table(&(amqp_table_t){1, e}, &one) && one.size < 2 * ROUTE_NAME_BYTES)
             encode_raw(out, one.data, one.size);

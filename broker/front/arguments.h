@@ -9,6 +9,8 @@
 #include "front/table.h"
 #include "model/queue_arguments.h"
 
+#define ARGUMENT_DEDUPLICATION "x-message-deduplication" /* of a plugin of RabbitMQ; it gives no setting */
+
 static inline struct argument flag_argument(bool flag) {
     return (struct argument){.type = ARGUMENT_BOOLEAN, .boolean = flag};
 }

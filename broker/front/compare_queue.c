@@ -259,6 +259,9 @@ bool queue_compare(struct declarer *d, const struct queue_request *r, const mr_r
     const struct setting *unmet = find_unmet(d, r, found->declared, &wanted);
     if (unmet)
         return refuse_difference(d, r, found, queue_argument_name(unmet));
+    const struct mailbox_settings in_force = internal_in_force(found->declared);
+    if (queue_lacks_window(r, &in_force))
+        queue_warn_of_idle(d, r, ARGUMENT_DEDUPLICATION, "see 'mailroom mailbox update --dedup-window'", "");
     follow_promises(q, &existing, &wanted);
     wanted.route = q->settings.route;                                 /* no argument names one */
     queue_keep_switches(&wanted, &q->settings, LATE_ARGUMENT_FIELDS); /* left to queue_follow_switches */
