@@ -128,6 +128,10 @@
     X(priority_ignored, "the highest priority is delivered first: urgent messages wait") \
     X(ids_in_flight_ignored, "an id counts from its proposal on: a repeated publish is stored twice") \
     X(default_window_by_id_alone, "the default window compares whole messages: another one with the id is lost") \
+    X(due_job_is_repeat, "the default window knows a scheduled job only until it is due: its next run is lost") \
+    X(successor_is_repeat, "a worker does not repeat the copy that it has taken: a recurring job ends") \
+    X(purged_job_is_repeat, "a purge ends the default window: a job that is published again is lost") \
+    X(worker_never_repeats, "a worker's publish repeats a newer copy: a job that runs twice has two successors") \
     X(named_window_forgets, "only the default window forgets early: a repeated publish is stored twice") \
     X(ids_not_in_checkpoint, "checkpoints contain the ids: a repeated publish is stored twice") \
     X(failed_jobs_dropped, "a failed job that no target takes goes to the aside: it is deleted") \

@@ -177,6 +177,9 @@ static int report(struct publish *p) {
             json_object_set_new(all, "error", json_error(&p->first));
         json_print(all);
     }
+    if (p->duplicates && !p->cli->json)
+        fprintf(stderr, "mailroom publish: left out %" PRIu64 " of %" PRIu64 " %s\n", p->duplicates, p->published,
+                p->published == 1 ? "message as a repeat" : "messages as repeats");
     if (!bad)
         return EXIT_DONE;
     print_line(stderr, "mailroom publish: %s",
@@ -286,6 +289,7 @@ const struct command command_publish = {
     "  --id ID       a repeat with this id is stored once: see --dedup-window. With --lines, --count\n"
     "                or several texts, the messages get ID.1, ID.2, ...\n"
     "  --exchange X  publish to this exchange, with NAME as the routing key\n"
-    "Exit code 0: all messages are stored; 1: some were refused; 3: some may or may not be stored.\n"
+    "Exit code 0: all messages are stored, or left out as repeats, which is reported; 1: some were\n"
+    "refused; 3: some may or may not be stored.\n"
     "--json prints {\"published\":N,\"receipted\":N,\"failed\":N,\"duplicates\":N}.\n",
     run};

@@ -171,8 +171,9 @@ void basic_consume_close(struct channel *ch) {
 static bool subscriber_turn(struct subscriber *k) {
     struct channel *ch = k->channel;
     mr_message *m;
+    struct proxy_account *account = &ch->all->connection->holding.account;
     int code = MR_OK;
-    while (k->readable && may_send(k) && (code = mr_consumer_next(k->consumer, 0, &m, NULL)) == MR_OK) {
+    while (k->readable && may_send(k) && (code = proxy_next(k->consumer, account, &m, NULL)) == MR_OK) {
         if (!k->reads || reading_selects(&k->reading, m, &ch->all->scratch)) {
             delivery_send(k, m, 0);
         } else if (!connection_skip(ch->all->connection, m)) {

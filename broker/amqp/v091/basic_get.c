@@ -21,7 +21,7 @@ static void on_fetched(struct subscriber *k, uint64_t ready, const mr_error *err
     if (ch->all->phase != PHASE_OPENED)
         return;
     if (!error) {
-        mr_consumer_next(k->consumer, 0, &message, NULL);
+        proxy_next(k->consumer, &ch->all->connection->holding.account, &message, NULL);
         answer(k, message, ready);
     } else if (k->reused && (error->code == MR_ENOTFOUND || mr_consumer_error(k->consumer, NULL) != MR_OK)) {
         subscriber_open_for_get(ch, k->queue, k->no_ack); /* the name may stand for a new queue */

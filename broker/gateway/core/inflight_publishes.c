@@ -82,6 +82,14 @@ struct publish *inflight_add(struct inflight_publishes *t, uint64_t owner, uint6
     return p;
 }
 
+void inflight_keep_taken(struct inflight_publishes *t, struct publish *p, const uint64_t *taken,
+                         size_t count) {
+    size_t bytes = count * sizeof *taken;
+    p->taken = count ? memcpy(xmalloc(bytes), taken, bytes) : NULL;
+    p->taken_count = count;
+    t->bytes += bytes;
+}
+
 struct publish *inflight_first(const struct inflight_publishes *t, uint64_t partition) {
     const struct publish_queue *q = queue_find(t, partition);
     return q ? q->first : NULL;
@@ -132,6 +140,8 @@ void inflight_remove(struct inflight_publishes *t, struct publish *p) {
         free(o);
     }
     queue_free_if_empty(t, q);
+    t->bytes -= p->taken_count * sizeof *p->taken;
+    free(p->taken);
     body_drop(p->body);
     free(p);
 }

@@ -34,6 +34,19 @@ static const struct details *details_of(const mr_message *message) {
     return m->details;
 }
 
+struct taken_job delivered_job(const mr_message *m) {
+    const struct run *r = m->run;
+    if (!r->copy_stamp)
+        return (struct taken_job){0};
+    struct batch_string id = attributes_of(m).id;
+    if (!id.size)
+        id = redriven_id(m);
+    if (!id.size)
+        return (struct taken_job){0};
+    const struct taken_place place = {r->consumer->worker, r->mailbox_id, r->partition};
+    return taken_job_of(place, &m->view, id, (struct taken_copy){r->copy_stamp, mr_message_offset(m)});
+}
+
 uint32_t mr_message_priority(const mr_message *message) {
     return attributes_of(message).priority;
 }

@@ -76,6 +76,8 @@ static int next_locked(mr_consumer *k, usec_t deadline, struct key_line **job, m
             return error_set(error, MR_ECANCELLED, "the consumer was stopped");
         *message = run_pop(k, k->by_key ? job : NULL, clock_now());
         if (*message) {
+            struct taken_job taken = delivered_job(*message);
+            taken_add(&taken);
             k->client->consuming->delivered++;
             k->is_on_loop = !k->readable && turns_are_mine(k->client);
             return MR_OK;
@@ -116,6 +118,10 @@ int consumer_next(mr_consumer *k, int64_t timeout_ms, struct key_line **job, mr_
     client_unlock(c);
     consumer_drop(k);
     return code;
+}
+
+void consumer_set_worker(mr_consumer *k, uint64_t worker) {
+    k->worker = worker;
 }
 
 int mr_consumer_next(mr_consumer *k, int64_t timeout_ms, mr_message **message, mr_error *error) {

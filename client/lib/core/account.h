@@ -17,6 +17,7 @@ struct proxy_account {
     bool drops_unroutable;       /* the publisher of the next message is not told if that has no route */
     bool is_unconfirmed;         /* nor of a refusal, so one that makes a dead letter counts as success */
     uint64_t skipped_in;         /* the router's last pass in which one of them had to stay */
+    _Atomic uint64_t worker;     /* the connection's number in core/taken.h; 0: it has not consumed */
 };
 
 /* A proxy's flag for publishing. A message whose key is too long has none, and only a mailbox that depends on

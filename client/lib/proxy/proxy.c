@@ -213,6 +213,14 @@ void proxy_note_lost(mr_message *m, bool orderly) {
     delivered_note_lost(m, orderly);
 }
 
+int proxy_next(mr_consumer *consumer, struct proxy_account *account, mr_message **message, mr_error *error) {
+    static _Atomic uint64_t workers;
+    if (!account->worker)
+        account->worker = ++workers;
+    consumer_set_worker(consumer, account->worker);
+    return mr_consumer_next(consumer, 0, message, error);
+}
+
 bool proxy_has_returned(mr_consumer *consumer) {
     client_lock(consumer_client(consumer));
     bool paused = consumer_has_returned(consumer);

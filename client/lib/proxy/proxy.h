@@ -113,6 +113,10 @@ bool proxy_is_at_limit(mr_client *client, const char *prefix);
  * mr_consumer_next. */
 void proxy_watch(mr_consumer *consumer, void (*readable)(void *ctx), void *ctx);
 
+/* mr_consumer_next without waiting, for the connection with this account. When that connection publishes the
+ * message again, it counts as the message's worker (core/taken.h). */
+int proxy_next(mr_consumer *consumer, struct proxy_account *account, mr_message **message, mr_error *error);
+
 /* True from such a return until the next mr_consumer_next. */
 bool proxy_has_returned(mr_consumer *consumer);
 

@@ -4,11 +4,13 @@
 #include <stdlib.h>
 
 #include "base/xalloc.h"
+#include "client/lib/core/taken.h"
 #include "client/lib/publish/publish_private.h"
 
 void publisher_new(mr_client *c, const mr_client_options *o) {
     c->publishing = xcalloc(1, sizeof *c->publishing);
     c->publishing->any_id = o->flags & MR_CLIENT_ANY_ID;
+    taken_start();
 }
 
 void publisher_free(mr_client *c) {
