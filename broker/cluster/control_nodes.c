@@ -8,7 +8,6 @@
 
 #include "cluster/control_private.h"
 #include "cluster/operation.h"
-#include "cluster/rescue.h"
 
 /* ---- partitions that wait for a dead node alone ---- */
 
@@ -58,7 +57,7 @@ static const struct metadata_node *leaver_of(const struct control *c, const stru
 void control_give_up_node(struct control *c, const struct command *request, usec_t now,
                           struct control_effects *fx) {
     const struct metadata_partition *p = NULL;
-    if (request->node_state.consent != LOSS_ACCEPTED || !leaver_of(c, request))
+    if (!request->node_state.accepts_loss || !leaver_of(c, request))
         return;
     while ((p = metadata_partition_next(c->m, p ? p->id : 0))) {
         member_t survivor = 0;
@@ -121,12 +120,9 @@ static void count_obstacles(const struct control *c, const struct metadata_node 
 
 static struct obstacles obstacles_of(const struct control *c, const struct command *request) {
     const struct metadata_node *n = metadata_node_named(c->m, request->node_state.name);
-    bool empties_promoted = request->node_state.state == NODE_LEAVING && request->node_state.consent == LOSS_NOT_ASKED;
     struct obstacles o = {0};
     const struct metadata_partition *p = NULL;
     while ((p = metadata_partition_next(c->m, p ? p->id : 0))) {
-        if (empties_promoted && rescue_awaits_heir(p))
-            continue; /* see control_volatile.c */
         enum fate fate = fate_of(c, request, p, &(member_t){0});
         if (fate == FATE_HALVED)
             o.halved++;
@@ -156,8 +152,7 @@ enum err control_may_leave(const struct control *c, const struct command *reques
                            struct err_detail *detail) {
     const struct metadata_node *n = leaver_of(c, request);
     char name[NAME_BYTES_MAX + 16];
-    enum loss_consent consent = request->node_state.consent;
-    if (!n || (n->state == request->node_state.state && consent == LOSS_NOT_ASKED))
+    if (!n)
         return ERR_OK;
     struct obstacles o = obstacles_of(c, request);
     const struct down_nodes down = operation_down_nodes(c->m, c->d, metadata_is_away(c->m, n), n);
@@ -181,7 +176,7 @@ enum err control_may_leave(const struct control *c, const struct command *reques
             "node %s: this would leave %zu partitions without a majority, first %s: start or remove the "
             "nodes that are down first%s",
             n->info.name, o.stranded, control_name(c, o.first, name), which);
-    if ((o.halved || o.emptied) && consent != LOSS_ACCEPTED)
+    if ((o.halved || o.emptied) && !request->node_state.accepts_loss)
         return ask_for_consent(c, n, &o, detail);
     return ERR_OK;
 }

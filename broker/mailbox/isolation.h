@@ -7,8 +7,7 @@
  * has settled that message. The order of deliveries and the counting of attempts stay the same.
  *
  * A mailbox that names isolate-retries, and allows three attempts or more, takes every loss that leaves one
- * attempt seriously, even the orderly close of an AMQP channel. Below GATE_SAFE_DEFAULTS, that is the only
- * rule.
+ * attempt seriously, even the orderly close of an AMQP channel.
  *
  * Some programs need more messages before they settle one, so pauses are limited:
  *

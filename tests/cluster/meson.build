@@ -29,7 +29,7 @@ intruder = executable('mailroomd_intruder', 'intruder.c', include_directories: r
   dependencies: [base, config, security, supervisor, shard, gateway, controller, admin, amqp])
 cluster_env.set('INTRUDER', intruder.full_path())
 earlier = executable('mailroomd_earlier', '../../broker/main.c', include_directories: root,
-  c_args: ['-DMAILROOM_VERSION="0.0.9"', '-DMAILROOM_LEVEL=9'],
+  c_args: ['-DMAILROOM_VERSION="0.0.9"', '-DMAILROOM_LEVEL=10'],
   dependencies: [base, config, security, supervisor, shard, gateway, controller, admin, amqp])
 cluster_env.set('EARLIER', earlier.full_path())
 

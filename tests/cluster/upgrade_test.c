@@ -195,14 +195,14 @@ Test(upgrade, a_node_can_return_to_the_earlier_release_until_all_are_upgraded) {
     use_mailbox(1);
     SHELL(c, 0, "mailroom node upgrade n1 --binary next");
     SHELL(c, 0, "mailroom node upgrade n2 --binary next");
-    SHELL(c, 0, "grep -c '^9 ' n1/level n2/level");
+    SHELL(c, 0, "grep -c '^10 ' n1/level n2/level");
     use_mailbox(2);
     SHELL(c, 0, "mailroom node upgrade n1 --binary earlier");
     use_mailbox(3);
     SHELL(c, 0, "mailroom node upgrade n1 --binary next");
     SHELL(c, 0, "mailroom node upgrade n3 --binary next");
     SHELL(c, 0, "mailroom cluster finish-upgrade");
-    UNTIL(c, shell(c, "test $(cat n?/level | grep -c '^10 ') = 3") == 0);
+    UNTIL(c, shell(c, "test $(cat n?/level | grep -c '^11 ') = 3") == 0);
     use_mailbox(4);
     SHELL(c, 1, "grep -h 'needs release level\\|unexpected frame' n*.log");
     SHELL(c, 1, "mailroom node upgrade n1 --binary earlier");

@@ -33,7 +33,6 @@ struct session { /* of one client */
     struct link *link; /* NULL: none */
     bool open;
     bool stays;          /* until the faults are over, it tries no other gateway */
-    bool any_site;       /* also a standby or superseded site may answer */
     uint32_t generation; /* the highest that it has met */
     uint64_t number; /* of the connection */
     usec_t connect_at, pinged;

@@ -65,7 +65,7 @@ static struct batch_builder draw_messages(struct sim *s, const struct publisher 
 /* Without a random number, so that the other seeds do not change. */
 static bool is_directed(struct sim *s, const struct publisher *p, const struct batch_builder *builder,
                         uint64_t sequence) {
-    bool in_seed = s->seed % 3 == 0 && s->swarm.theme <= THEME_big && !s->swarm.older_level;
+    bool in_seed = s->seed % 3 == 0 && s->swarm.theme <= THEME_big;
     return in_seed && sequence % 4 == 0 && !builder->timed && !clients_box(s, p->box)->settings.no_default;
 }
 

@@ -71,7 +71,7 @@ void retries_failed(struct sim *s, const struct consumer *c, const struct held *
     struct process *leader = checker_leader(s, h->partition, h->epoch);
     const struct partition *at = leader && leader->up ? shard_partition(leader, h->partition) : NULL;
     struct retry_state state;
-    if (!at || s->swarm.older_level || check_log(s, h->partition)->recreated[c->subscription])
+    if (!at || check_log(s, h->partition)->recreated[c->subscription])
         return;
     if (!retry_state_read(at->mailbox, h->epoch, b->subscriptions[c->subscription], h->offset, &state))
         return;

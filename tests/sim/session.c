@@ -54,7 +54,6 @@ void session_close(struct session *c) {
 static void on_opened(void *ctx, struct link *link) {
     struct hello ours = hello_ours();
     Mr__Hello m = MR__HELLO__INIT;
-    m.may_visit = ((const struct session *)ctx)->any_site;
     m.name = (char *)"sim";
     hello_send(link, &ours, &m);
 }

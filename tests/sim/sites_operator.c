@@ -282,7 +282,6 @@ void operator_start(struct sim *s) {
     struct call *all[] = {&t->calls[0], &t->calls[1], &t->definer->call};
     for (size_t i = 0; i < sizeof all / sizeof *all; i++) {
         all[i]->session.gateway = sim_gateway(s, site_some_node(s, 0))->id;
-        all[i]->session.any_site = all[i] != &t->definer->call;
         session_start(&all[i]->session, s, &calls, all[i]);
     }
 }

@@ -56,7 +56,7 @@ static void draw_dispatch(const struct sim *s, struct support *u) {
         to->dispatch = DISPATCH_EXCLUSIVE;
     else if (kind == 2)
         to->ordered_keys = true;
-    else if (kind == 3 && !s->swarm.older_level)
+    else if (kind == 3)
         to->key_limit = 2;
     if (!settings_by_key(to) && sim_chance(&u->rng, 4000))
         to->priorities = 3;

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* The operator of the support desk makes one call after the other, with requests like those of the library.
  * After the faults, the operator searches for every key. */
-#include "base/level.h"
 #include "base/minmax.h"
 #include "base/xalloc.h"
 #include "sites.h"
@@ -88,7 +87,7 @@ static bool echoes(struct sim *s) {
 static void on_failure(struct sim *s, const Mr__Response *m) {
     struct support *u = s->support;
     sim_trace(s, "support: the errand fails: %s %s", err_name((int)m->code), m->text);
-    bool is_early = m->code == ERR_NOT_FOUND || (m->code == ERR_VERSION && s->swarm.older_level);
+    bool is_early = m->code == ERR_NOT_FOUND;
     if (err_advice((int)m->code) == ERR_ADVICE_FATAL && !is_early)
         sim_violation(s, "live", "errand %d is refused for good: %s", (int)u->errand.kind, m->text);
     u->errand.count_is_partial = true;

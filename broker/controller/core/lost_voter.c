@@ -54,7 +54,7 @@ enum err lost_voter_leave(struct controller *c, const struct command *request,
     const char *name = request->node_state.name;
     if (!lost || strcmp(lost->info.name, name) != 0 || fence_frozen(c))
         return ERR_OK;
-    if (request->node_state.state != NODE_LEAVING || terms->consent != LOSS_ACCEPTED)
+    if (request->node_state.state != NODE_LEAVING || !terms->accepts_loss)
         return lost_voter_describe(c, lost, detail);
     if (!fence_has_listened(c))
         return err_set(detail, ERR_UNAVAILABLE, "node %s has just started", c->config->node);

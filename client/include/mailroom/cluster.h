@@ -34,7 +34,8 @@ MR_API int mr_node_drain(mr_client *client, const char *node, int64_t timeout_ms
 /* Cancel a drain, or a removal that is not finished. */
 MR_API int mr_node_resume(mr_client *client, const char *node, int64_t timeout_ms, uint64_t *operation,
                           mr_error *error);
-/* Drain a node and remove it from the cluster. It may be dead. */
+/* Drain a node and remove it from the cluster. It may be dead, if its partitions can go on without it.
+ * Otherwise the call returns MR_EUNSAFE: see `mailroom node remove --accept-loss`. */
 MR_API int mr_node_remove(mr_client *client, const char *node, int64_t timeout_ms, uint64_t *operation,
                           mr_error *error);
 

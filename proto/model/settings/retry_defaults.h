@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * The back-off and the isolation of a mailbox that names none. Leaders apply both from GATE_SAFE_DEFAULTS on.
+ * The back-off and the isolation of a mailbox that names none.
  *
  * A classic AMQP queue gets no back-off, because its programs rely on a requeued message keeping its place.
  */

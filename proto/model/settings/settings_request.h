@@ -38,7 +38,7 @@ bool request_add(struct settings_request *r, const struct setting *option, const
 void request_complete(struct settings_request *r);
 
 /* The table has the defaults that libraries send, and that earlier mailboxes have. This gives a creation the
- * defaults of today, from GATE_NAMED_SETTINGS on. A controller calls it before it proposes. */
+ * defaults of today. A controller calls it before it proposes. */
 void request_take_defaults(struct settings_request *r);
 
 /* Returns the settings (enum settings_field) that an update with this request changes. */

@@ -7,9 +7,26 @@ import time
 from pathlib import Path
 
 import harness
+import earlier
 import network
 import two_sites
 from two_sites import await_safe_point, promote
+
+REMOVE_FROM_C = """
+#include <mailroom.h>
+int main(int count, char **words) {
+    mr_client *client;
+    uint64_t operation;
+    return mr_client_open(NULL, &client, NULL) || mr_node_remove(client, words[1], 60000, &operation, NULL) != MR_EUNSAFE;
+}
+"""
+
+
+def expect_c_to_refuse_removal(site, node):
+    program, library = node.folder / 'remove', earlier.with_new_library()
+    harness.run(['cc', '-I', harness.ROOT / 'client/include', '-o', program, *library['LD_PRELOAD'].split(),
+                 '-xc', '-', '-L', earlier.NEW_LIBRARY, '-lmailroom'], input=REMOVE_FROM_C)
+    harness.run([program, node.name], env={**site.environment(), **library})
 
 
 def bodies(client, mailbox, count):
@@ -114,6 +131,7 @@ class Promotion(harness.Case):
 
         late.start()
         harness.until(lambda: '--accept-loss' in west.cli('node remove', lost.name, check=False).stderr, 'the refusal')
+        expect_c_to_refuse_removal(west, lost)
         west.cli('node remove --accept-loss', lost.name)
         for name in names:
             west.cli('publish', name, 'new')

@@ -211,8 +211,8 @@ Test(cli, every_command_has_help) {
     expect(run(NULL, "help"), 0, all, "");
     expect(r = run(NULL, "help mailbox"), 0, NULL, "");
     cr_assert(strstr(r->out, "mailbox create") && !strstr(r->out, "cluster status"), "%s", r->out);
-    expect(run(NULL, "--version"), 0, "mailroom 0.8.0\n", "");
-    expect(run(NULL, "-V"), 0, "mailroom 0.8.0\n", "");
+    expect(run(NULL, "--version"), 0, "mailroom 0.9.0\n", "");
+    expect(run(NULL, "-V"), 0, "mailroom 0.9.0\n", "");
 }
 
 Test(cli, certificates_that_are_missing_or_expire_soon_are_reported) {
@@ -239,7 +239,7 @@ Test(cli, certificates_that_are_missing_or_expire_soon_are_reported) {
 
 static const struct explained {
     const char *code;
-    char *warning, *partition_reason, *subscription_reason, *copy;
+    char *warning, *subscription_reason, *copy;
 } * explained;
 
 static void answer_explain(struct fake *f, struct link *link, const Mr__Request *m) {
@@ -255,7 +255,6 @@ static void answer_explain(struct fake *f, struct link *link, const Mr__Request 
     copy.state = explained->copy;
     subscription.reason = explained->subscription_reason;
     subscription.delayed = subscription.reason != NULL;
-    partition.reason = explained->partition_reason;
     partition.copies = &copies;
     partition.subscriptions = &subscriptions;
     show.partitions = &partitions;
@@ -278,8 +277,7 @@ GATEWAY_STORY(cli, explain_names_rare_states) {
                                             {"clock", .warning = "clock"},
                                             {"other-cluster", .warning = "other-cluster"},
                                             {"rebuilding", .copy = "learner"},
-                                            {"retry-limit", .subscription_reason = "retry-limit"},
-                                            {"ids-full", .partition_reason = "ids-full"}};
+                                            {"retry-limit", .subscription_reason = "retry-limit"}};
     const struct explained *end = rows + sizeof rows / sizeof *rows;
     f->on_request = answer_explain;
     for (explained = rows; explained < end; explained++) {

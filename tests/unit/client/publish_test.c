@@ -559,11 +559,11 @@ STORY(publish, a_client_that_closes_frees_its_producer) {
     FAKE_WAIT(f, f->ended_producers == 1);
 }
 
-STORY(publish, a_priority_is_sent_with_or_without_the_flag_if_supported) {
+STORY(publish, the_flag_2_of_older_programs_is_ignored) {
     struct outcomes o = {0};
     mr_publication p = text("1");
     p.priority = 3;
-    for (unsigned flags = 0; flags <= MR_IF_SUPPORTED; flags += MR_IF_SUPPORTED) {
+    for (unsigned flags = 0; flags <= 2; flags += 2) {
         mr_publish_async(client, "orders", &p, 30000, flags, on_outcome, &o, NULL);
         cr_assert_eq(mr_client_flush(client, 30000, NULL), MR_OK);
         SCRIPT(f, cr_assert_eq(f->published[f->published_count - 1].head.version, BATCH_VERSION_ATTRIBUTES));

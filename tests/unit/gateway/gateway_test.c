@@ -106,7 +106,7 @@ STORY(gateway, clients_wait_while_old_data_rise, world_ready()) {
 
 STORY(gateway, an_older_map_is_ignored, world_ready()) {
     struct end *c = client(w, 0);
-    SEND(w->controller.link, map, .level = LEVEL_OLDEST, .complete = true, .version = 1);
+    SEND(w->controller.link, map, .level = RELEASE_LEVEL, .complete = true, .version = 1);
     run_until_idle(w);
     publish(c, 1, 0, 1, "x");
     next_publish(&w->shards[0], 1);
@@ -546,7 +546,7 @@ STORY(gateway, deleting_a_mailbox_ends_its_consumers, world_ready()) {
     struct end *c = consumer(w, 10);
     publish(c, 4, 0, 1, "x");
     next_publish(&w->shards[0], 1);
-    SEND(w->controller.link, map, .level = LEVEL_OLDEST, .version = 8,
+    SEND(w->controller.link, map, .level = RELEASE_LEVEL, .version = 8,
          .mailboxes = ONE(map_mailbox, .id = WORLD_MAILBOX, .removed = true), .n_mailboxes = 1);
     Mr__ConsumerEnd *over = end_expect(c, FRAME_CONSUMER_END);
     cr_assert_eq(over->code, ERR_NOT_FOUND);
@@ -557,7 +557,7 @@ STORY(gateway, deleting_a_mailbox_ends_its_consumers, world_ready()) {
 /* A large map: mailboxes in later frames are not deleted. */
 STORY(gateway, a_map_in_several_frames_ends_no_consumer, world_ready()) {
     struct end *c = consumer(w, 10);
-    SEND(w->controller.link, map, .level = LEVEL_OLDEST, .complete = true, .continues = true, .version = 7);
+    SEND(w->controller.link, map, .level = RELEASE_LEVEL, .complete = true, .continues = true, .version = 7);
     send_map(w, false, 1, 11);
     publish(c, 4, 0, 1, "x");
     next_publish(&w->shards[0], 1);
@@ -665,7 +665,7 @@ static void map_add_many(struct world *w, unsigned from, unsigned to) {
         item->box = *NEW(map_mailbox, .id = 1000 + i, .name = item->name, .settings = &item->settings);
         list[i - from] = &item->box;
     }
-    SEND(w->controller.link, map, .level = LEVEL_OLDEST, .version = 8, .mailboxes = list, .n_mailboxes = to - from);
+    SEND(w->controller.link, map, .level = RELEASE_LEVEL, .version = 8, .mailboxes = list, .n_mailboxes = to - from);
     free(list);
     free(items);
 }

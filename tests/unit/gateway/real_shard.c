@@ -106,7 +106,7 @@ static void open_core(struct real_shard *s) {
     s->core = (struct shard){.calls = &calls,
                              .host = s,
                              .level = RELEASE_LEVEL,
-                             .cluster_level = LEVEL_OLDEST,
+                             .cluster_level = RELEASE_LEVEL,
                              .times = failure_times(600 * USEC_MS),
                              .crashes_max = 3};
     shard_open(&s->core, journal, SELF, recovered.start, 0);

@@ -9,7 +9,7 @@
 #include "gateway/core/map.h"
 #include "model/queue_names.h"
 
-static struct map map = {.level = LEVEL_OLDEST};
+static struct map map = {.level = RELEASE_LEVEL};
 static struct map_resolved resolved;
 
 static struct map_mailbox *create(const char *name, const char *declared) {

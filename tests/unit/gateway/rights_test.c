@@ -52,7 +52,7 @@ static void end(void) {
 static void send_users(void) {
     struct encoder e = {0};
     users_encode_at(&users, RELEASE_LEVEL, &e);
-    SEND(w->controller.link, map, .level = LEVEL_OLDEST, .version = 7, .users = (ProtobufCBinaryData){e.size, e.data});
+    SEND(w->controller.link, map, .level = RELEASE_LEVEL, .version = 7, .users = (ProtobufCBinaryData){e.size, e.data});
     encoder_free(&e);
     run_until_idle(w);
 }

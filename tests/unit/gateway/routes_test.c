@@ -52,7 +52,7 @@ static void send_changes(struct world *w) {
     } while (at < news.bytes.size);
     encoder_free(&news.bytes);
     news.from = news.to;
-    SEND(w->controller.link, map, .version = 7, .level = LEVEL_OLDEST, .confirm = ++confirm,
+    SEND(w->controller.link, map, .version = 7, .level = RELEASE_LEVEL, .confirm = ++confirm,
          .lease_until = loop_now(w->loop) + 3600 * USEC_S);
 }
 

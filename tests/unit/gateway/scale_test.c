@@ -22,7 +22,7 @@ static void add_mailbox(struct world *w, uint64_t id, const char *name, enum rou
     Mr__MapPartition *parts[] = {
         NEW(map_partition, .id = 10 * id, .leader = 11, .epoch = 1),
         NEW(map_partition, .id = 10 * id + 1, .number = 1, .leader = 11, .epoch = 1)};
-    SEND(w->controller.link, map, .version = 7, .level = LEVEL_OLDEST,
+    SEND(w->controller.link, map, .version = 7, .level = RELEASE_LEVEL,
          .mailboxes = ONE(map_mailbox, .id = id, .name = (char *)(uintptr_t)name,
                           .settings = NEW(settings, .partitions = 2, .route = route,
                                           .ack_timeout_us = 30 * USEC_S, .dead_letter = ""),

@@ -315,7 +315,7 @@ void send_map(struct world *w, bool complete, uint64_t epoch, uint64_t leader) {
     set.members = members;
     set.n_members = 2;
     SEND(w->controller.link, map, .complete = complete, .version = 7, .cluster = "test", .node = "n1",
-         .level = LEVEL_OLDEST,
+         .level = RELEASE_LEVEL,
          .nodes = node_list, .n_nodes = 2,
          .mailboxes =
              ONE(map_mailbox, .id = WORLD_MAILBOX, .name = "orders",

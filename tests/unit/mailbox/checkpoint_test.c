@@ -95,7 +95,7 @@ static uint32_t checkpoint_level(const struct mailbox *m) {
     return level;
 }
 
-STORY(checkpoint, a_checkpoint_names_the_release_level_once_all_nodes_have_it, WORLD()) {
+STORY(checkpoint, a_checkpoint_names_the_release_level_once_all_nodes_have_it, WORLD(.level = LEVEL_OLDEST)) {
     world_publish_next(w, 1);
     cr_assert(eq(uint, checkpoint_level(w->leader), LEVEL_OLDEST));
     size_t before = w->log_count;
@@ -136,7 +136,7 @@ Test(checkpoint, an_idle_partition_keeps_its_old_format_until_its_first_entry) {
         size_t before = w->log_count;
         world_publish_next(w, 1);
         cr_assert(eq(int, w->log[before].type, ENTRY_LEVEL));
-        cr_assert(eq(uint, checkpoint_level(w->follower), LEVEL_OLDEST));
+        cr_assert(eq(uint, checkpoint_level(w->follower), RELEASE_LEVEL));
         cr_assert(eq(u8, checkpoint_version(w->follower), 8));
         world_clear_trace(w);
         world_close(w);

@@ -128,7 +128,7 @@ STORY(merging, a_subscription_begins_at_its_time, STREAM) {
 
 /* From STORED_REPLAYS on, the history of a new subscription does not expire. */
 STORY(merging, each_message_expires_at_its_own_time,
-      WORLD(.level = LEVEL_OLDEST, .settings = {.no_default = true, .retain_time = DAY})) {
+      JOBS(.stored_level = 9, .settings = {.no_default = true, .retain_time = DAY})) {
     publish_singly(w, HISTORY, 2 * USEC_S);
     subscribe(w, FROM_FIRST, 0);
     world_attach(w, 'A', HISTORY);

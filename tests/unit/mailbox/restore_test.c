@@ -98,7 +98,7 @@ STORY(restore, replayed_messages_do_not_expire,
     world_clear_trace(w);
 }
 
-STORY(restore, a_log_of_level_9_ignores_replays, WORLD(.level = 9, .settings = {.ttl = USEC_S})) {
+STORY(restore, a_log_of_level_9_ignores_replays, JOBS(.stored_level = 9, .settings = {.ttl = USEC_S})) {
     restore_replays(w);
     cr_expect(eq(u64, world_stats(w).expired, 5));
     world_clear_trace(w);
