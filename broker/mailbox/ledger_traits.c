@@ -102,7 +102,7 @@ static void traits_of(const struct ledger *l, const struct batch_header *h, cons
     if (h->version != BATCH_VERSION)
         attributes_read(m->attributes, &a);
     if (a.ttl > 0)
-        a.ttl = a.ttl > older ? a.ttl - older : 1;
+        a.ttl = a.ttl > older ? a.ttl - older : ATTRIBUTE_TTL_OVER;
     out[TRAIT_KEY] = keyed && !hash ? 1 : hash;
     out[TRAIT_PRIORITY] = MIN(a.priority, highest);
     out[TRAIT_TTL_LOW] = (uint32_t)a.ttl;

@@ -41,6 +41,17 @@ bool mailbox_keeps(const struct mailbox *m, struct match match) {
     return is_retained || ledger_unsettled(l, number, number + 1);
 }
 
+bool mailbox_is_moving(const struct mailbox *m, uint64_t offset) {
+    if (!dispatcher_knows_holders(m->dispatcher))
+        return ledger_unsettled(&m->ledger, offset, offset + 1);
+    for (size_t i = 0; i < m->dispatcher->queues_count; i++) {
+        const struct range *r = ranges_at(&m->dispatcher->queues[i]->messages, offset);
+        if (r && state_of(r) == MESSAGE_DELIVERED && lease_of(r)->consumer->role.only_moves)
+            return true;
+    }
+    return false;
+}
+
 bool mailbox_whereabouts(const struct mailbox *m, size_t i, uint64_t offset, struct whereabouts *out) {
     if (i >= m->dispatcher->queues_count)
         return false;

@@ -20,6 +20,9 @@ struct match {
 };
 bool mailbox_keeps(const struct mailbox *m, struct match match); /* it is scheduled, unsettled or retained */
 
+/* Whether a redrive holds this stored message, and so may yet publish a copy. */
+bool mailbox_is_moving(const struct mailbox *m, uint64_t offset);
+
 struct whereabouts {
     const char *subscription, *state;
     const char *client, *host; /* of its consumer, or NULL */
@@ -29,7 +32,7 @@ struct whereabouts {
 bool mailbox_whereabouts(const struct mailbox *m, size_t i, uint64_t offset, struct whereabouts *out);
 
 struct removed { /* as Removed in client.proto */
-    uint64_t messages, running, dying;
+    uint64_t messages, running, dying, moving;
     bool is_partial; /* ask again for the rest, once the entries in flight are committed */
 };
 struct removal {

@@ -32,6 +32,7 @@ struct search {
     struct match *matches; /* for a removal */
     size_t count, capacity, most;
     struct removed removed;
+    uint64_t moving; /* as in `removed` */
 };
 
 void search_free(struct search *s) {
@@ -64,6 +65,7 @@ static void take_match(struct peek *p, const struct mailbox *box, const struct b
     struct search *s = p->search;
     struct match match = {s->what->scheduled ? p->run.index : 0, at};
     bool is_kept = mailbox_keeps(box, match);
+    s->moving += s->removes && !match.index && mailbox_is_moving(box, at.number);
     if (mailbox_hides(box, s->what->scheduled, at.number) || (match.index && !is_kept))
         return;
     at.time += p->run.to_wall;
@@ -126,6 +128,7 @@ static enum err remove_matches(struct hosted_partition *h, struct search *s) {
     const struct removal in = {s->matches, s->count, id, s->what->dry_run && !MUTATED(dry_run_removes)};
     enum err code =
         mailbox_remove(h->partition->mailbox, &in, &s->removed, now, &h->partition->mailbox_effects);
+    s->removed.moving = s->moving;
     if (s->removed.is_partial) { /* the same page again */
         s->at.next = s->matches[0].index;
         s->at.position = 0;

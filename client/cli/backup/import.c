@@ -10,10 +10,13 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/minmax.h"
+#include "base/now.h"
 #include "base/xalloc.h"
 #include "batch.h"
 #include "client/cli/backup/parsed.h"
 #include "client/cli/backup/restore_guard.h"
+#include "client/lib/core/details.h"
 
 #define IMPORT_WINDOW_BYTES (2 * MIB)
 #define IMPORT_GROUP_BYTES  (256 * KIB)
@@ -26,6 +29,8 @@ struct importer {
     bool skips_known, yes;
     struct mailbox_settings settings; /* in force */
     const mr_subscription_list *subscriptions;
+    int64_t clock_lead_us;  /* as in partition_status */
+    uint64_t expired;       /* lines whose time to live was over */
     uint64_t turn;          /* counts the messages that may go to any partition */
     uint64_t finished;      /* lines that are left out, because all subscriptions had settled them */
     mr_restore *settled;    /* takes the current run of settled lines; NULL: there is none */
@@ -105,14 +110,26 @@ static bool fit_line(struct importer *im, struct record *line) {
     return true;
 }
 
+/* The line's message, with the rest of its time to live. The mailbox gets an expired message too, because it may
+ * have to make a dead letter of it, or to retain it. */
+static mr_publication aged_message(struct importer *im, const struct record *line) {
+    mr_publication m = line->message;
+    if (line->settled_count && line->settled_count == im->subscriptions->count)
+        return m;
+    m.ttl_ms = ttl_rest_ms(m.ttl_ms, MAX(line->time_us, m.at_us), wall_us() + im->clock_lead_us);
+    im->expired += m.ttl_ms == TTL_OVER_MS;
+    return m;
+}
+
 static void publish_line(struct importer *im, const struct record *line, uint64_t number) {
     if (im->failed_line)
         return;
     struct sent *sent = xmalloc(sizeof *sent);
     mr_error error;
     *sent = (struct sent){im, number};
-    if (mr_publish_async(im->cli->client, im->mailbox, &line->message, MR_TIMEOUT_DEFAULT, 0, on_published,
-                         sent, &error) != MR_OK)
+    const mr_publication message = aged_message(im, line);
+    if (mr_publish_async(im->cli->client, im->mailbox, &message, MR_TIMEOUT_DEFAULT, 0, on_published, sent,
+                         &error) != MR_OK)
         on_published(sent, NULL, &error);
 }
 
@@ -165,8 +182,9 @@ static void restore_line(struct importer *im, const struct record *line) {
             fail_at(im, im->run_line, error.code, error.text);
     }
     im->run++;
-    if (im->settled && mr_restore_add(im->settled, line->partition, &line->message, line->settled,
-                                      line->settled_count, NULL))
+    const mr_publication message = aged_message(im, line);
+    if (im->settled &&
+        mr_restore_add(im->settled, line->partition, &message, line->settled, line->settled_count, NULL))
         end_run(im);
 }
 
@@ -211,6 +229,8 @@ static void import_lines(struct importer *im) {
 static int import_report(const struct importer *im) {
     if (im->finished)
         cli_warn(im->cli, "left out %" PRIu64 " settled messages, for lack of retention", im->finished);
+    if (im->expired)
+        cli_warn(im->cli, "%" PRIu64 " messages have expired, because their time to live was over", im->expired);
     if (im->duplicates)
         cli_warn(im->cli, "%" PRIu64 " messages were left out, because the mailbox knows their ids",
                  im->duplicates);
@@ -226,8 +246,8 @@ static int import_report(const struct importer *im) {
         fputc('\n', stderr);
     }
     if (im->cli->json)
-        json_print(json_pack("{s:I, s:I, s:o*, s:o*}", "imported", (json_int_t)im->stored, "duplicates",
-                             (json_int_t)im->duplicates, "line",
+        json_print(json_pack("{s:I, s:I, s:I, s:o*, s:o*}", "imported", (json_int_t)im->stored, "duplicates",
+                             (json_int_t)im->duplicates, "expired", (json_int_t)im->expired, "line",
                              im->failed_line ? json_integer((json_int_t)im->failed_line) : NULL, "error",
                              im->failed_line ? json_error(&im->error) : NULL));
     return exit_code_of(im->error.code);
@@ -299,6 +319,7 @@ static int check_mailbox(struct importer *im) {
         mr_mailbox_show(im->cli->client, im->mailbox, MR_TIMEOUT_DEFAULT, &mailbox, &error))
         return cli_fail(im->cli, &error);
     im->settings = internal_in_force(mailbox->declared);
+    im->clock_lead_us = mailbox->partitions_count ? internal_partition(mailbox, 0)->clock_lead_us : 0;
     if (im->skips_known && !mailbox->settings->dedup_window_ms)
         cli_warn(im->cli, "mailbox '%s' has no --dedup-window, so it knows %s", im->mailbox,
                  im->settings.drops_repeats ? "only exact repeats of the last 2m" : "no ids");
@@ -355,6 +376,7 @@ const struct command command_mailbox_import = {
     "Restores bodies, keys, headers and attributes into a mailbox that exists. At a damaged or\n"
     "missing line it stops, and prints the line's number and how many messages were stored.\n"
     "Messages get new offsets and times; only 'mailroom restore' keeps those of a stream.\n"
+    "A message's own time to live goes on, so the message may expire at once.\n"
     "Subscriptions do not get what they had settled. If messages would be lost, it stores nothing.\n"
     "  --file F          read this file instead of standard input\n"
     "  --skip N          leave out the first N lines, to continue after an error\n"

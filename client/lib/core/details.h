@@ -14,8 +14,20 @@ struct details {
     mr_dead deaths[];
 };
 
+/* Rounds up, because 0 means that the message never expires. */
 static inline int64_t ttl_ms_of(int64_t usec) {
-    return usec == ATTRIBUTE_TTL_ZERO ? MR_TTL_ZERO : usec / USEC_MS;
+    return usec == ATTRIBUTE_TTL_ZERO ? MR_TTL_ZERO : usec / USEC_MS + (usec % USEC_MS > 0);
+}
+
+/* For mr_publication.ttl_ms: no consumer gets the message, and its mailbox treats it as expired. */
+#define TTL_OVER_MS (INT64_MIN + 1)
+
+/* The time to live with which a copy keeps the deadline of its original. */
+static inline int64_t ttl_rest_ms(int64_t ttl_ms, int64_t began_us, int64_t now_us) {
+    if (ttl_ms <= 0 || began_us <= 0 || began_us >= now_us)
+        return ttl_ms;
+    int64_t age_ms = (now_us - began_us) / USEC_MS;
+    return age_ms < ttl_ms ? ttl_ms - age_ms : TTL_OVER_MS;
 }
 
 size_t details_bytes(const struct batch_attributes *a);

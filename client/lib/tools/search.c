@@ -1,15 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
  * Finds or removes the messages with one id or key, page by page. The walk follows the way of a message: the
- * schedule, the stored messages, the aside and the dead-letter queues. So it may meet a message that moves
- * meanwhile twice, but does not miss it.
+ * schedule, the stored messages, the aside and the dead-letter queues. A redrive moves messages the other way,
+ * so the walk then visits what the mailbox and its aside have stored meanwhile. It may meet a message that
+ * moves twice, but does not miss it.
  */
 #include "client/lib/tools/search.h"
 
 #include <inttypes.h>
+#include <poll.h>
 #include <stdlib.h>
 
 #include "attributes.h"
+#include "base/minmax.h"
 #include "base/xalloc.h"
 #include "client/lib/core/abi.h"
 #include "client/lib/session/session.h"
@@ -17,7 +20,7 @@
 #include "model/dead_letter_key.h"
 #include "model/forecast.h"
 
-enum { DEAD_LETTER_QUEUES_MAX = 16 };
+enum { DEAD_LETTER_QUEUES_MAX = 16, MOVING_POLL_MS = 20, REVISITS_MAX = 8 };
 
 struct search {
     struct cluster_view view;
@@ -28,6 +31,9 @@ struct search {
     struct info *info; /* of the result */
     mr_notes *notes;
     const char *origin;  /* not NULL: only the letters that have died in this mailbox match */
+    bool is_moving;      /* a redrive holds a match of the pages so far */
+    bool has_waited;     /* for a redrive */
+    bool revisits;       /* the walk may meet the matches again */
     mr_removed *removed; /* NULL: the call is a search. The other fields are for searches */
     Mr__Response *kept;  /* belongs to `info`, and has the matches */
     size_t most, capacity;
@@ -67,18 +73,32 @@ static bool has_origin(const struct search *s, const Mr__PeekedMessage *m) {
     return !s->origin;
 }
 
-/* Takes the message. A job that is met again replaces its earlier sighting. */
-static void keep(struct search *s, Mr__PeekedMessage *m) {
+/* Returns the earlier sighting of a job, or NULL. */
+static Mr__PeekedMessage **sighting_of(const struct search *s, const Mr__PeekedMessage *m) {
     struct batch_attributes a;
     attributes_read((struct batch_string){(const char *)m->attributes.data, m->attributes.len}, &a);
     uint64_t number = s->what.scheduled ? m->offset : a.number;
     for (size_t i = 0; number && i < s->scheduled; i++) {
         Mr__PeekedMessage **earlier = &s->kept->peeked[s->first_scheduled + i];
-        if ((*earlier)->due && (*earlier)->offset == number) {
-            mr__peeked_message__free_unpacked(*earlier, NULL);
-            *earlier = m;
-            return;
-        }
+        if ((*earlier)->due && (*earlier)->offset == number)
+            return earlier;
+    }
+    for (size_t i = 0; s->revisits && i < s->kept->n_peeked; i++) {
+        Mr__PeekedMessage **earlier = &s->kept->peeked[i];
+        bool has_same_place = (*earlier)->partition == m->partition && (*earlier)->offset == m->offset;
+        if (has_same_place && !(*earlier)->due && strcmp(s->mailboxes[i], s->what.name) == 0)
+            return earlier;
+    }
+    return NULL;
+}
+
+/* Takes the message. A job that is met again replaces its earlier sighting. */
+static void keep(struct search *s, Mr__PeekedMessage *m) {
+    Mr__PeekedMessage **earlier = sighting_of(s, m);
+    if (earlier) {
+        mr__peeked_message__free_unpacked(*earlier, NULL);
+        *earlier = m;
+        return;
     }
     xgrow(&s->kept->peeked, &s->capacity, s->kept->n_peeked + 1, sizeof(void *));
     s->mailboxes = xrealloc(s->mailboxes, s->capacity * sizeof *s->mailboxes);
@@ -100,6 +120,7 @@ static void take_page(struct search *s, Mr__Response *page, uint64_t *count) {
     if (!page->removed || !s->removed)
         return;
     *count += page->removed->messages;
+    s->is_moving |= page->removed->moving && !s->what.dry_run;
     s->removed->uncertain |= page->removed->maybe_more;
     if (count == &s->removed->stored) {
         s->removed->running += page->removed->running;
@@ -113,11 +134,12 @@ static bool has_enough(const struct search *s) {
     return s->kept && s->kept->n_peeked > s->most;
 }
 
-/* Sends s->what until its last page, and adds the matches to *count. */
-static int walk_pages(struct search *s, Mr__Request__WhatCase request, uint64_t *count) {
+/* Sends s->what until its last page, and adds the matches to *count. `first` may be NULL. */
+static int walk_pages(struct search *s, Mr__Request__WhatCase request, Mr__SearchPlace *first,
+                      uint64_t *count) {
     Mr__Response *last = NULL, *page;
     while (!has_enough(s) && (!last || last->rest)) {
-        s->what.from = last ? last->rest : NULL;
+        s->what.from = last ? last->rest : first;
         if (call_run(s->view.client, request, &s->what, s->view.timeout_ms, &page, &s->error) != MR_OK)
             break;
         take_page(s, page, count);
@@ -128,22 +150,81 @@ static int walk_pages(struct search *s, Mr__Request__WhatCase request, uint64_t 
     return s->error.code;
 }
 
-static int walk_mailbox(struct search *s, const mr_mailbox_info *m, uint64_t *scheduled, uint64_t *stored) {
-    Mr__Request__WhatCase request =
-        s->removed && !s->origin ? MR__REQUEST__WHAT_MAILBOX_REMOVE : MR__REQUEST__WHAT_MAILBOX_SEARCH;
+static Mr__Request__WhatCase request_of(const struct search *s) {
+    return s->removed && !s->origin ? MR__REQUEST__WHAT_MAILBOX_REMOVE : MR__REQUEST__WHAT_MAILBOX_SEARCH;
+}
+
+/* A redrive publishes the copy of a message that it holds even after a removal, so this waits for its ack. */
+static void walk_stored(struct search *s, Mr__SearchPlace *first, uint64_t *count) {
+    usec_t deadline = 0;
+    s->what.scheduled = s->is_moving = false;
+    while (walk_pages(s, request_of(s), first, count) == MR_OK && s->is_moving) {
+        if (!deadline)
+            deadline_of(s->view.client, s->view.timeout_ms, &deadline, NULL);
+        if (clock_now() >= deadline) {
+            error_set(&s->error, MR_EBUSY,
+                      "a redrive holds some of the messages in '%.60s', and may still deliver them: "
+                      "try again when it has ended",
+                      s->what.name);
+            return;
+        }
+        s->is_moving = false;
+        s->has_waited = true;
+        poll(NULL, 0, MOVING_POLL_MS);
+    }
+}
+
+static void turn_to(struct search *s, const mr_mailbox_info *m) {
     s->what.name = (char *)m->name;
     s->what.owner = (ProtobufCBinaryData){peek_owner(s->view.client, m->name, s->owner), s->owner};
+}
+
+static int walk_mailbox(struct search *s, const mr_mailbox_info *m, uint64_t *scheduled, uint64_t *stored) {
+    turn_to(s, m);
     for (uint32_t i = 0; i < m->partitions_count && !s->error.code; i++) {
         s->what.partition = i;
         s->first_scheduled = s->kept ? s->kept->n_peeked : 0;
         s->scheduled = 0;
         s->what.scheduled = true;
-        if (walk_pages(s, request, scheduled) != MR_OK || s->filter.flags & MR_ONLY_SCHEDULED)
-            continue;
-        s->what.scheduled = false;
-        walk_pages(s, request, stored);
+        if (walk_pages(s, request_of(s), NULL, scheduled) == MR_OK && !(s->filter.flags & MR_ONLY_SCHEDULED))
+            walk_stored(s, NULL, stored);
     }
     return s->error.code;
+}
+
+/* Visits the messages that the mailbox has stored since `before` was shown. */
+static void walk_news(struct search *s, const mr_mailbox_info *before, uint64_t *count) {
+    struct cluster_view fresh = {s->view.client, s->view.timeout_ms};
+    const struct view_mailbox *shown = view_show(&fresh, before->name, &s->error);
+    const mr_mailbox_info *now = shown ? shown->info : NULL;
+    turn_to(s, before);
+    for (uint32_t i = 0; now && i < MIN(now->partitions_count, before->partitions_count); i++) {
+        Mr__SearchPlace news = MR__SEARCH_PLACE__INIT;
+        news.next = internal_partition(before, i)->next_offset;
+        news.end = internal_partition(now, i)->next_offset;
+        bool is_known = news.end && news.end >= news.next; /* a partition without a leader shows 0 */
+        s->what.partition = i;
+        if (!s->error.code && (!is_known || news.next < news.end))
+            walk_stored(s, is_known ? &news : NULL, count);
+    }
+    view_close(&fresh);
+}
+
+/* A job that a redrive has brought back may have failed again since, so the aside comes last. It may be NULL. */
+static int revisit(struct search *s, const mr_mailbox_info *m, const mr_mailbox_info *aside,
+                   mr_removed *counts) {
+    s->origin = NULL;
+    s->scheduled = 0;
+    s->revisits = true;
+    for (unsigned round = 0; round < REVISITS_MAX; round++) {
+        walk_news(s, m, &counts->stored);
+        s->has_waited = false;
+        if (aside && !s->error.code)
+            walk_news(s, aside, &counts->aside);
+        if (s->error.code || !s->has_waited)
+            return s->error.code;
+    }
+    return error_set(&s->error, MR_EBUSY, "redrives keep moving some of the messages: try again when they have ended");
 }
 
 /* A failure in another mailbox is only a note. */
@@ -198,15 +279,19 @@ static int walk(struct search *s, const char *mailbox, mr_removed *counts) {
     if (s->filter.flags & MR_ONLY_SCHEDULED || has_enough(s))
         return MR_OK;
     const mr_mailbox_info *aside = aside_find(&s->view, shown->info, &s->error);
-    if (aside && internal_in_force(aside->declared).aside)
+    bool is_real = aside && internal_in_force(aside->declared).aside;
+    if (is_real)
         walk_mailbox(s, aside, &counts->aside, &counts->aside);
     else if (aside)
         search_letters(s, shown->info, aside);
     if (s->error.code && s->removed && !s->origin)
         return s->error.code;
+    bool is_aside_unsearched = s->error.code;
     note_unsearched(s, "aside of", mailbox);
     search_dead_letter_queues(s, shown->info, aside);
-    return MR_OK;
+    if (s->filter.flags & MR_DRY_RUN || has_enough(s)) /* a dry run would count the new messages twice */
+        return MR_OK;
+    return revisit(s, shown->info, is_real && !is_aside_unsearched ? aside : NULL, counts);
 }
 
 /* ---- the calls ---- */
@@ -313,7 +398,7 @@ int mr_mailbox_remove(mr_client *c, const char *mailbox, const mr_filter *filter
     out->notes = s.notes = info_piece(s.info, sizeof *s.notes);
     if (search_begin(&s, mailbox, filter, MR_ONLY_SCHEDULED | MR_DRY_RUN) == MR_OK) {
         if (s.filter.id && s.filter.flags == MR_ONLY_SCHEDULED) /* the leaders have an index for this case */
-            walk_pages(&s, MR__REQUEST__WHAT_MAILBOX_CANCEL, &out->scheduled);
+            walk_pages(&s, MR__REQUEST__WHAT_MAILBOX_CANCEL, NULL, &out->scheduled);
         else
             walk(&s, mailbox, out);
     }

@@ -1,0 +1,87 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A message that never died keeps its deadline and its id through an import and a redrive."""
+
+import datetime
+import json
+import time
+
+import harness
+import clocks
+from harness import bodies, until
+
+HOUR_S = 3600
+TOLERANCE_S = 2
+
+
+class Case(harness.Case):
+    def peek(self, mailbox):
+        return [json.loads(line) for line in self.do(f'mailbox peek {mailbox} --format json').stdout.splitlines()]
+
+    def deadline(self, mailbox):
+        message, = self.peek(mailbox)
+        return datetime.datetime.fromisoformat(message['time']).timestamp() + message['ttl_ms'] / 1000
+
+    def import_lines(self, mailbox, *lines):
+        text = ''.join(json.dumps(line) + '\n' for line in lines)
+        return json.loads(self.do(f'--json mailbox import {mailbox}', input=text).stdout)
+
+
+def ago(seconds):
+    return datetime.datetime.fromtimestamp(int(time.time() - seconds), datetime.timezone.utc).isoformat()
+
+
+class Deadlines(Case):
+    def test_they_go_by_the_clock_of_the_cluster(self):
+        cluster = self.cluster = self.start(start=False)
+        clock = clocks.Clock(cluster['n1'], ahead=-5 * HOUR_S)
+        cluster.start()
+        self.do('mailbox create a', 'mailbox create imported', 'mailbox create redriven --partitions 2',
+                'publish a code --ttl 2h', 'mailbox export a --file a.jsonl')
+        deadline = self.deadline('a')
+        cluster['n1'].stop()
+        clock.set(-4 * HOUR_S)  # an hour passes
+        cluster.start()
+        self.do('mailbox import imported a.jsonl', 'mailbox redrive a --to redriven')
+        for name in 'imported', 'redriven':
+            self.assertAlmostEqual(self.deadline(name), deadline, delta=TOLERANCE_S, msg=name)
+
+
+class Moves(Case):
+    shared = dict(count=1)
+
+    def test_a_waiting_consumer_gets_no_expired_line(self):
+        self.do('mailbox create @.late',
+                'mailbox create @ --durability none --dead-letter @.late --dead-letter-on expired')
+        consumer = self.cluster.background(f'consume {self.name} --count 2')
+        until(lambda: self.cluster.json('mailbox show', self.name)['partitions'][0]['subscriptions'][0]['consumers'])
+        minute = {'ttl_ms': 60_000}
+        result = self.import_lines('@', {'body': 'stale', 'time': ago(HOUR_S), **minute},
+                                   {'body': 'overdue', 'time': ago(2 * HOUR_S), 'due': ago(HOUR_S), **minute},
+                                   {'body': 'undated', **minute},
+                                   {'body': 'just-due', 'time': ago(HOUR_S), 'due': ago(1), **minute})
+        self.assertEqual((result['imported'], result['expired']), (4, 2))
+        self.assertCountEqual(consumer.communicate(timeout=harness.PATIENCE)[0].split(), ['undated', 'just-due'])
+        self.assertCountEqual(bodies(self.cluster.consume(f'{self.name}.late', 2)), ['stale', 'overdue'])
+
+    def test_a_partly_settled_line_expires_too(self):
+        self.do('mailbox create @', 'subscription create @ done')
+        line = {'body': 'stale', 'time': ago(HOUR_S), 'ttl_ms': 60_000, 'settled': ['done']}
+        self.assertEqual(self.import_lines('@', line, {'body': 'next'})['expired'], 1)
+        self.assertEqual(bodies(self.cluster.consume(self.name, 1)), ['next'])
+
+    def test_a_scheduled_line_keeps_all_of_its_time(self):
+        self.do('mailbox create @')
+        self.import_lines('@', {'body': 'later', 'time': ago(HOUR_S), 'due': ago(-HOUR_S), 'ttl_ms': 60_000})
+        self.assertEqual(json.loads(self.do('mailbox export @').stdout)['ttl_ms'], 60_000)
+
+    def test_a_moved_message_is_no_repeat_but_its_publisher_repeats_it(self):
+        for name, window in ('@.default', ''), ('@.named', '--dedup-window 1h'):
+            self.do(f'mailbox create {name}.from', f'mailbox create {name} --partitions 3 {window}',
+                    f'publish {name} job --id both', f'publish {name}.from job --id both',
+                    f'publish {name}.from other --id moved', f'mailbox redrive {name}.from --to {name}')
+            self.assertEqual(json.loads(self.do(f'--json publish {name} other --id moved').stdout)['duplicates'], 1)
+            self.assertCountEqual([message['id'] for message in self.peek(name)], ['both', 'both', 'moved'])
+
+
+if __name__ == '__main__':
+    harness.main()
