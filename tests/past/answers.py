@@ -8,6 +8,7 @@ import datetime
 import json
 import re
 
+import frozen
 import shown_times
 
 # Each command is asked if the release has it.
@@ -43,10 +44,12 @@ def record(node):
             'messages': {name: lines(text) for name in names if (text := ask(f'mailbox export {name}'))}}
 
 
-def in_present_form(recorded):
+def in_present_form(recorded, version):
     """Release 0.3.0 kept an empty virtual host as an exchange, and exported a policy's target without a list.
     Releases up to 0.7.0 exported a policy's own limits without one. They had notes about isolation and about dropped
     jobs, which no longer hold."""
+    if frozen.VERSIONS.index(version) > frozen.VERSIONS.index('0.7.0'):
+        return recorded
     replies = recorded['replies']
     export = replies.get('definitions export', {})
     if export.get('exchanges', {}).pop(EMPTY_VHOST_OF_0_3, None):
@@ -96,10 +99,10 @@ def differences(then, now, path='', ignored=OF_THE_MOMENT):
 
 def ask_again(node, recorded):
     messages = stored_messages(node)
-    shown = {name: json.loads(node.http(f'/api/v1/mailboxes/{name}')[1].replace(*REWORDED_NOTE))
-             for name in recorded['mailboxes']}  # the last release answers too, after a rollback
+    shown = {name: json.loads(node.http(f'/api/v1/mailboxes/{name}')[1]) for name in recorded['mailboxes']}
     replies = {line: node.json(line) for line in recorded['replies']}
-    if 'vhost list' in replies:  # after the upgrade, the aside in the default host no longer counts as a queue
-        replies['vhost list']['vhosts'][0]['usage']['queues'] += sum(box.get('aside', 0) for box in shown.values())
+    if 'vhost list' in replies:  # a mailbox of the default host that has become an aside no longer counts as a queue
+        replies['vhost list']['vhosts'][0]['usage']['queues'] += sum(
+            box.get('aside', 0) - recorded['mailboxes'][name].get('aside', 0) for name, box in shown.items())
     return {'replies': replies, 'mailboxes': shown,
             'messages': {name: messages.get(name, []) for name in recorded['messages']}}

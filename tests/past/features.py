@@ -98,17 +98,23 @@ class Features:
     def segments(self):
         return [path.read_bytes() for path in self.node.data.glob('shard*/*.seg')]
 
+    @contextlib.contextmanager
+    def short_memory(self, part):
+        """Fills this part of the backlog's memory."""
+        self.cli('mailbox create ballast --durability none')
+        count = int(part * self.node.metric('mailroom_backlog_memory_limit_bytes') / merged.BALLAST_BYTES)
+        self.cli(f'--timeout 5s publish ballast --count {count}', 'x' * merged.BALLAST_BYTES, check=part < 1)
+        yield
+        self.cli('mailbox delete ballast')
+
     def fill_and_merge(self, queue):
         """A shortage of memory makes the leader merge at once."""
-        self.cli('mailbox create ballast --durability none')
-        count = int(0.6 * self.node.metric('mailroom_backlog_memory_limit_bytes') / merged.BALLAST_BYTES)
-        self.cli(f'publish ballast --count {count}', 'x' * merged.BALLAST_BYTES)
-        with self.channel() as channel:
-            for text in singles(queue):
-                channel.basic_publish('', queue, text)
-        batch = re.compile(rb'(?s)BM\x03.{1,400}?' + queue.encode() + rb'-\d')
-        until(lambda: any(map(batch.search, self.segments())), 'a merge')
-        self.cli('mailbox delete ballast')
+        with self.short_memory(0.6):
+            with self.channel() as channel:
+                for text in singles(queue):
+                    channel.basic_publish('', queue, text)
+            batch = re.compile(rb'(?s)BM\x03.{1,400}?' + queue.encode() + rb'-\d')
+            until(lambda: any(map(batch.search, self.segments())), 'a merge')
 
     def keep_secret(self, name):
         secret = harness.User(name, self.cluster.folder / f'{name}.credentials').secret
@@ -266,8 +272,7 @@ class Mailboxes(Features):
             until(lambda: channel.queue_declare('shop:eu', passive=True).method.message_count, 'its return')
 
     def check_amqp(self):
-        if self.node.program == harness.MAILROOMD:  # the last release converts only behind a key
-            self.check_conversion()
+        self.check_conversion()
         self.publish_order('after')
         with self.channel(self.key_of('shop')) as channel:
             channel.queue_declare('shop:eu', durable=True)
@@ -672,7 +677,115 @@ class Order(Features):
         self.expect('ordered', ['a1', 'a2', 'a3'])
 
 
-ALL = Mailboxes, Jobs, Policies, Tenants, Sharing, Restraint, Order
+class Support(Features):
+    """Asides, named defaults, key limits, redrives to one subscription, removals, rewinds and replays."""
+    since = '0.8.0'
+    IDS = 3000  # a shortage of memory makes the default window forget some of so many
+
+    def store(self):
+        self.run("""
+            mailbox create giving-up
+            publish giving-up hopeless --id h
+            consume giving-up --count 1 --exec "exit 65"
+            mailbox create squatted
+            mailbox create squatted.aside --max-messages 9
+            mailbox create prompt --retry-backoff 0 --isolate-retries 0 --dedup-window 0s --overflow reject
+            policy set ring ^prompt --max-messages 9 --overflow drop-oldest
+            policy set rejecting ^rejecting --max-messages 1
+            mailbox create limited --key-limit 1
+            publish limited a1 a2 --key a
+            publish limited b1 --key b
+            policy set turns ^by-turns --key-limit 3
+            mailbox create by-turns
+            mailbox create directed
+            subscription create directed shipping
+            publish directed order
+            consume directed --count 1
+            consume directed --subscription shipping --count 1 --exec "exit 65"
+            mailbox create erased --dedup-window 100d --retain 100d
+            publish erased kept1 --id kept
+            publish erased gone1 gone2 --key gone
+            publish erased freed --id freed
+            publish erased cancelled --id cancelled --delay 30d
+            publish erased scheduled --delay 30d
+            mailbox purge erased --key gone
+            mailbox create rewound --retain 100d
+            subscription create rewound ended
+            publish rewound r0 r1 r2
+            consume rewound --count 3
+            consume rewound --subscription ended --count 3
+            subscription rewind rewound ended --from first
+            subscription rewind rewound ended --from new
+            mailbox create replayed --retain 100d
+            publish replayed p0 p1
+            consume replayed --count 2
+            subscription rewind replayed default --from 1
+            backup with-replay
+            mailbox delete replayed
+            restore with-replay --mailbox replayed
+        """)
+        with self.channel() as channel:
+            channel.exchange_declare('strict', 'topic', durable=True)
+            channel.queue_declare('rejecting', durable=True)
+            channel.queue_declare('limited-queue', durable=True, arguments={'x-key-limit': 2})
+            channel.basic_publish('', 'rejecting', 'fits')
+        self.await_messages('giving-up.aside', 1)
+        until(lambda: self.json('mailbox redrive directed.aside')['moved'], 'the redrive')
+        self.forget_ids()
+
+    def forget_ids(self):
+        self.cli('mailbox create forgetful')
+        lines = ''.join(json.dumps({'body': '', 'id': str(number)}) + '\n' for number in range(self.IDS))
+        self.cli('mailbox import forgetful', input=lines)
+        self.cli(f'consume forgetful --count {self.IDS}')
+        with self.short_memory(1):
+            until(lambda: self.partition('forgetful')['ids'] < self.IDS, 'fewer ids')
+
+    def go_on(self):
+        self.run("""
+            mailbox purge erased --id cancelled --scheduled
+            mailbox purge erased --id freed
+            publish erased running --key running
+            subscription rewind rewound default --from first
+            consume rewound --count 1 --credit 1
+            mailbox update limited --key-limit 2
+        """)
+        with self.channel() as channel:
+            take(channel, 'erased', 2)
+            self.equal(self.json('mailbox purge erased --key running')['running'], 1)
+        self.await_messages('erased', 1)
+
+    def check(self):
+        self.equal(self.json('mailbox redrive giving-up.aside --unverified')['moved'], 1)
+        self.equal(self.expect('giving-up', ['hopeless'])[0]['id'], 'h')
+        self.cli('publish directed next')
+        self.expect('directed', ['next'])
+        self.expect('directed', ['order', 'next'], '--subscription', 'shipping')
+        self.equal([self.json('publish erased again --id', name)['duplicates'] for name in ('kept', 'freed')], [1, 0])
+        self.expect('erased', ['kept1', 'again'])
+        self.cli('subscription create erased late --from first')
+        self.expect('erased', ['kept1', 'again'], '--subscription', 'late')
+        self.expect('rewound', ['r1', 'r2'])
+        self.expect('replayed', ['p1'])
+        self.cli('publish rewound r3')
+        self.expect('rewound', ['r3'], '--subscription', 'ended')
+        self.case.assertCountEqual(bodies(self.node.consume('limited', 3)), ['a1', 'a2', 'b1'])
+        for name, repeats in ('forgetful', 1), ('prompt', 0):
+            self.cli('publish', name, 'twice', '--id=t')
+            self.equal(self.json('publish', name, 'twice', '--id=t')['duplicates'], repeats)
+        self.equal(self.json('mailbox show prompt')['overflow'], 'reject')
+        with self.channel() as channel:
+            with self.case.assertRaises(pika.exceptions.NackError):
+                channel.basic_publish('', 'rejecting', 'too many')
+            with self.case.assertRaisesRegex(pika.exceptions.ChannelClosedByBroker, '406'):
+                channel.exchange_declare('strict', 'topic', durable=False)
+
+    def check_later(self):
+        self.cli('publish erased last')
+        self.expect('erased', ['scheduled', 'last'])
+
+
+ALL = Mailboxes, Jobs, Policies, Tenants, Sharing, Restraint, Order, Support
 
 
 def up_to(version):

@@ -18,7 +18,7 @@ class Case(harness.Case):
             setattr(cls, f'test_{version.replace(".", "_")}', lambda self, version=version: self.check(version))
 
     def load(self, version, files):
-        self.recorded = answers.in_present_form(json.loads((files / 'answers.json').read_text()))
+        self.recorded = answers.in_present_form(json.loads((files / 'answers.json').read_text()), version)
         self.features = [kind(self.cluster, files, self) for kind in features.up_to(version)]
 
     def step(self, name):
