@@ -311,8 +311,7 @@ class Programs(Protocols):
 class EarlierReleases(Protocols):
     def begin(self, release):
         release.build()
-        self.cluster = self.start(1, {'upgrade_trial': '1h'} if release is earlier.LAST else None, tls=True,
-                                  program=release.mailroomd)
+        self.cluster = self.start(1, tls=True, program=release.mailroomd)
         return self.cluster['n1'].pika()
 
     def upgrade(self):
@@ -368,13 +367,9 @@ class EarlierReleases(Protocols):
         with self.begin(earlier.V0_7) as connection:
             connection.channel().exchange_declare('before', 'topic', durable=True)
         self.upgrade()
-        self.name = 'during'
-        self.declare('exchanges', type='topic')
-        harness.until(lambda: self.do('cluster finish-upgrade'), 'the end of the trial')
-        for self.name, expected in ('before', EXCHANGE_ACCEPTED), ('during', EXCHANGE_ACCEPTED), ('after', REFUSED):
+        for self.name, expected in ('before', EXCHANGE_ACCEPTED), ('after', REFUSED):
             self.assertEqual(self.declare('exchanges', type='topic'), EXCHANGE_ACCEPTED)
             self.assertEqual(self.declare('exchanges', type='topic', durable=False), expected, self.name)
-        self.assertIn('after', self.do('exchange list', program=earlier.V0_7.mailroom).stdout)
 
 
 if __name__ == '__main__':

@@ -35,6 +35,18 @@ class RedriveExpiry(harness.Case):
         self.assertEqual(self.do('consume @ --count 1').stdout, '20\n')
         self.assertCountEqual(self.do('consume @.small --count 20').stdout.split(), map(str, range(20)))
 
+    def test_dead_letters_of_the_tools_wait_for_a_subscription(self):
+        passes_on = '--ttl 1ms --dead-letter @.unbound --dead-letter-on expired'
+        self.do('mailbox create @.unbound --no-default', 'mailbox create @', 'mailbox create @.source',
+                'publish @.source job', 'publish @ job', 'mailbox export @.source --file @.jobs', 'backup @.saved',
+                'mailbox purge @', f'mailbox update @ {passes_on}')
+        self.do('policy set short ^@$ ' + passes_on)  # a restore brings back the mailbox's own settings
+        for line in 'mailbox import @.unbound @.jobs', 'mailbox redrive @.source --to @.unbound':
+            self.assertEqual(self.do(line, check=False).returncode, 1, line)
+        self.do('mailbox import @ @.jobs', 'restore @.saved --mailbox @', 'mailbox redrive @.source --to @',
+                'subscription create @.unbound late')
+        self.assertEqual(len(self.cluster.consume(f'{self.name}.unbound', 3, '--subscription', 'late')), 3)
+
     def test_the_full_mailbox_is_named(self):
         self.do('mailbox create @', 'publish @ x', 'exchange create @.x --type fanout',
                 *(f'mailbox create {name} --max-messages 1 --overflow drop-oldest' for name in ('a', 'b', 'c')),

@@ -178,19 +178,12 @@ class Replicas(Letters):
         self.assertEqual(bodies(self.cluster.consume(self.name, 2, '--subscription', 'shipping')), ['order', 'next'])
 
 
-class Upgrade(Letters):
-    def test_all_subscriptions_get_a_letter_until_the_upgrade_is_finished(self):
-        earlier.V0_7.build()
-        self.cluster = self.start(program=earlier.V0_7.mailroomd)
+class LastRelease(Letters):
+    def test_its_command_line_returns_a_letter_to_one_subscription(self):
+        earlier.LAST.build()
+        self.cluster = self.start()
         self.order_fails_in_shipping()
-        for program in earlier.V0_7.mailroomd, harness.MAILROOMD:
-            self.cluster['n1'].program = program
-            self.cluster.restart()
-            self.assertEqual((self.redrive(), self.ready()), ({'moved': 1}, (1, 1)))
-            self.do('consume @ --count 1')
-            self.reject('@', subscription='shipping')
-        self.do('cluster finish-upgrade')
-        self.assertEqual((self.redrive(), self.ready()), ({'moved': 1}, (0, 1)))
+        self.assertEqual((self.redrive(program=earlier.LAST.mailroom), self.ready()), ({'moved': 1}, (0, 1)))
 
 
 if __name__ == '__main__':

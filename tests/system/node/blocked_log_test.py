@@ -190,13 +190,13 @@ class Log(harness.Case):
         until(lambda: 'last line' in self.node.log(), 'the last line')
 
     def test_upgrades_in_place_from_and_to_the_last_release_lose_no_lines(self):
-        earlier.V0_7.build()
+        earlier.LAST.build()
         node = self.node
-        node.program = earlier.V0_7.mailroomd
+        node.program = earlier.LAST.mailroomd
         node.configure({'upgrade_from': '/', 'upgrade_trial': '1h'})
         self.cluster.start()
         channel = node.pika(heartbeat=0).channel()  # keeps the first amqp process
-        for count, program in enumerate((harness.MAILROOMD, earlier.V0_7.mailroomd) * 2 + (harness.MAILROOMD,), 2):
+        for count, program in enumerate((harness.MAILROOMD, earlier.LAST.mailroomd) * 2 + (harness.MAILROOMD,), 2):
             node.cli('node upgrade n1 --binary', program)
             until(lambda count=count: node.log().count('shard/0 debug journal') == count, 'the line of the shard')
             self.assertEqual(node.log().count('starting node'), count)

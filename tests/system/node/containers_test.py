@@ -447,24 +447,6 @@ class InPlaceOfRabbitMQ(OneContainer):
         self.assertEqual([login.result() for login in logins], [None, 200])
         self.assertEqual(max(at_once), 1, 'processes that check a password')
 
-    def has_record(self, volume, root, **environment):
-        """Runs a node, which must report RabbitMQ's version. True: its folder has the file for a rollback."""
-        self.launch({'MAILROOMD_INSECURE': 'true', **environment}, root=root, mounts=[(volume, '/var/lib/rabbitmq')])
-        with self.connect('guest', 'guest') as connection:
-            self.assertEqual(connection._impl.server_properties['version'], '4.2.0')
-        self.stop_container('mq')
-        return (volume / 'mailroom/container-rabbitmq-compatible').exists()
-
-    def test_a_new_folder_of_the_target_rabbitmq_keeps_a_record_for_a_rollback(self):
-        volume = self.folder / 'volume'
-        volume.mkdir()
-        self.assertTrue(self.has_record(volume, root=True))
-        self.assertTrue(self.has_record(volume, root=True, MAILROOMD_AMQP_RABBITMQ_COMPATIBLE='true'))
-        (volume / 'mailroom/container-rabbitmq-compatible').unlink()
-        self.assertFalse(self.has_record(volume, root=True), 'an older folder must roll back to its own behaviour')
-        self.expect_end('MAILROOMD_AMQP_RABBITMQ_COMPATIBLE: .*always',
-                        {'MAILROOMD_INSECURE': 'true', 'MAILROOMD_AMQP_RABBITMQ_COMPATIBLE': 'false'})
-
     def test_stays_closed(self):
         names = '(?s)RABBITMQ_DEFAULT_USER.*MAILROOMD_TLS_FOLDER.*MAILROOMD_INSECURE'
         (self.folder / 'foreign').mkdir(0o755)

@@ -2,7 +2,6 @@
 """A node never starts empty in a folder that nobody meant: relative paths, and variables that name no key."""
 
 import harness
-import earlier
 from harness import until
 
 
@@ -53,22 +52,17 @@ class DataFolder(harness.Case):
             self.assertEqual(result.returncode, 2)
             self.assertIn(f'{name} names no key', result.stderr)
 
-    def test_a_node_of_the_last_release_runs_on_but_does_not_start_empty(self):
-        earlier.V0_7.build()
+    def test_a_node_with_data_under_the_working_directory_does_not_start_empty(self):
         node = self.prepare()
-        node.program, node.env = earlier.V0_7.mailroomd, {'MAILROOMD_DATA_DIR': 'other'}
-        node.configure({'upgrade_from': '/'})
+        node.env = {'MAILROOMD_DATA': 'data'}  # releases before 0.8.0 took the file's path from there too
         node.start()
         node.cli('mailbox create q')
         node.cli('publish q kept')
-        node.cli(f'node upgrade n1 --binary {harness.MAILROOMD}')
-        self.assertEqual(self.daemon(node, '--config', node.config_file, '--reload', **node.env).returncode, 0)
-        until(lambda: 'would not start again' in node.log(), 'the notice')
         node.stop()
         result = self.daemon(node, '--config', node.config_file)
         self.assertEqual(result.returncode, 2)
         self.assertIn(f'{node.data}, but {self.elsewhere}/data has', result.stderr)
-        node.program, node.env = harness.MAILROOMD, {}
+        node.env = {}
         node.configure({'data': str(self.elsewhere / 'data')})
         node.start()
         self.assertEqual(node.consume('q', 1)[0]['body'], 'kept')

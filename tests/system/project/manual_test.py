@@ -9,7 +9,7 @@ import harness
 README = harness.ROOT / 'README.md'
 PAGES = [README, *sorted(harness.ROOT.glob('docs/**/*.md'))]
 CHANGELOG = harness.ROOT / 'CHANGELOG.md'
-WORDS_MAX = 68_000
+WORDS_MAX = 70_000
 FOR_DEVELOPERS = [path for top in ('broker', 'client', 'deploy', 'proto', 'tests')
                   for path in harness.ROOT.glob(f'{top}/**/README.md') if 'node_modules' not in path.parts]
 

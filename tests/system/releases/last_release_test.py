@@ -91,6 +91,15 @@ class Nodes(upgrading.Case):
     def test_three_nodes_go_there_and_back_by_restarts(self):
         self.go_there_and_back(restart)
 
+    def test_a_hot_upgrade_onto_a_retired_key_leaves_the_last_release_running(self):
+        node = self.old_cluster(LAST, config={'amqp': {'convert_messages': True}})['n1']
+        with self.assertRaisesRegex(harness.Failed, "unknown key 'convert_messages'"):
+            switch(node, 'next')
+        node.configure({'amqp': {'convert_messages': None}})
+        node.cli('node reload n1')
+        for binary in 'next', 'previous':
+            switch(node, binary)
+
     def test_amqp_connections_stay_through_an_upgrade_and_the_way_back(self):
         cluster = self.old_cluster(LAST, 2, PATIENT, tls=True)
         node, channels = cluster['n1'], []

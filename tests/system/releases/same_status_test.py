@@ -37,9 +37,6 @@ consume log --from first --count 3
 NAMES = 'dead', 'jobs', 'held', 'paused', 'log'
 # Only the types of these fields are compared: times, addresses, and the sizes of structs.
 VARYING = {'oldest', 'next_due', 'holds_since', 'idle_since', 'head_message_timestamp', 'id', 'host', 'memory'}
-CHANGED = {'/api/queues.2.messages = 0',  # the count of `jobs` now includes its delayed message
-           '# HELP mailroom_mailbox_oldest_message_age_seconds age of the oldest unsettled message; 0: there is none',
-           *(f'{name}.setting_notes = {{}}' for name in NAMES)}  # a note now names the default dedup window
 
 
 def leaves(value, path):
@@ -81,7 +78,7 @@ class SameStatus(harness.Case):
 
         def are_equal():
             nonlocal missing
-            missing = status(old, release.mailroom) - status(new, harness.MAILROOM) - CHANGED
+            missing = status(old, release.mailroom) - status(new, harness.MAILROOM)
             return not missing
         try:
             harness.until(are_equal)

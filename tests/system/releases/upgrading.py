@@ -9,7 +9,7 @@ import harness
 from harness import until
 
 FINISH = 'cluster finish-upgrade'
-LAST_LEVEL, LEVEL = 9, 10  # of the last release, and of this build
+LAST_LEVEL, LEVEL = 10, 11  # of the last release, and of this build
 
 
 def offer_binaries(cluster, release):

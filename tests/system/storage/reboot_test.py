@@ -90,7 +90,7 @@ class Single(Machines):
         self.expect_suspect(node)
         self.expect_messages('three', 'four')
 
-    def test_clean_stop_of_the_last_release_after_reclaiming(self):
+    def test_clean_stop_of_release_0_7_after_reclaiming(self):
         earlier.V0_7.build()
         node, = self.form(1, program=earlier.V0_7.mailroomd)
         self.fill()

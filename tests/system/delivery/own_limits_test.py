@@ -1,14 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
-"""mailroom's own limits reject, also as a policy on an AMQP queue. RabbitMQ's limits and stored policies drop."""
-
-import json
+"""mailroom's own limits reject, also as a policy on an AMQP queue. RabbitMQ's limits drop."""
 
 import harness
 import earlier
-import upgrading
-from trials import http
+from defaults import DROP, REJECT, Limits, declare, get, overflows, put
 
-REJECT, DROP = 'reject', 'drop-oldest'
 QUEUES = {
     'own.plain': ({}, REJECT),
     'own.long': ({'x-max-length': 1000}, REJECT),  # the policy's limit is in force
@@ -45,36 +41,7 @@ int main(void) {
 """
 
 
-def declare(cluster, name, arguments=None):
-    with cluster['n1'].pika() as connection:
-        connection.channel().queue_declare(name, durable=True, arguments=arguments)
-
-
-def overflows(cluster):
-    return {mailbox['name']: mailbox['overflow'] for mailbox in cluster.json('mailbox list')['mailboxes']}
-
-
-def put(cluster, path, **body):
-    http('PUT', f'/api/policies/%2F/{path}', **body)(cluster['n1'], '')
-
-
-def get(cluster, path):
-    return json.loads(cluster['n1'].http(f'/api/{path}')[1])
-
-
-class Limits(upgrading.Case):
-    def expect_in_copies(self, source, expected):
-        source.cli('backup saved')
-        ways = {'native': ('definitions apply -', source.cli('definitions export').stdout),
-                'rabbitmq': ('definitions apply -', json.dumps(get(source, 'definitions'))),
-                'backup': (f'restore {source.folder}/saved', None)}
-        for way, (line, text) in ways.items():
-            with self.subTest(way):
-                copy = self.start(tls=True)
-                copy.cli(line, input=text)
-                self.assertEqual(overflows(copy), expected)
-                copy.kill()
-
+class OwnLimits(Limits):
     def test_each_way_in_and_each_export(self):
         cluster = self.start(tls=True)
         for name, (arguments, _) in QUEUES.items():
@@ -102,39 +69,6 @@ class Limits(upgrading.Case):
         self.assertEqual(overflows(cluster), expected)
         put(cluster, 'own', pattern='^own', definition={'max-length': 10})
         self.assertEqual(overflows(cluster)['own.plain'], DROP)
-
-    def test_a_stored_policy_keeps_its_meaning_until_its_limit_changes(self):
-        cluster = self.old_cluster(earlier.V0_7, tls=True)
-        for name in 'old', 'new':
-            declare(cluster, name)
-        cluster.cli('policy set old ^old --max-messages 10')
-        cluster.cli('backup by_old')
-        upgrading.stop_all_and_run(cluster)
-        upgrading.finish(cluster)
-        cluster.cli('policy set new ^new --max-messages 10')
-        expected = {'old': DROP, 'new': REJECT}
-        self.assertIn('new', cluster.cli('policy list', program=earlier.V0_7.mailroom).stdout)
-        cluster.cli('policy set old ^old --max-messages 10 --ttl 1h')
-        put(cluster, 'old/settings', pattern='^old', definition={}, settings={'ttl': '2h'})
-        put(cluster, 'old', pattern='^ol', definition=get(cluster, 'policies/%2F/old')['definition'])
-        self.assertEqual(overflows(cluster), expected)
-        self.expect_in_copies(cluster, expected)
-        copy = self.start(tls=True)
-        copy.cli(f'restore {cluster.folder}/by_old')
-        self.assertEqual(overflows(copy)['old'], DROP)
-        cluster.cli('policy set old ^old --max-messages 5')
-        self.assertEqual(overflows(cluster)['old'], REJECT)
-
-    def test_a_policy_from_the_trial_survives_a_rollback(self):
-        cluster = self.old_cluster(earlier.V0_7, config={'upgrade_trial': '1h'})
-        declare(cluster, 'q')
-        upgrading.stop_all_and_run(cluster)
-        price = cluster.json('policy set p q --max-messages 10 --dry-run')['price']
-        self.assertTrue(price['mailboxes'][0]['begins_to_drop'])
-        cluster.cli('policy set p q --max-messages 10')
-        self.assertEqual(overflows(cluster), {'q': DROP})
-        upgrading.stop_all_and_run(cluster, earlier.V0_7.mailroomd)
-        self.assertEqual(overflows(cluster), {'q': DROP})
 
 
 if __name__ == '__main__':
