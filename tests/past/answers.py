@@ -17,6 +17,8 @@ OF_THE_MOMENT = '|'.join((
     r'/mailboxes/.*/(epoch|delivered|redelivered)',
     r'/mailboxes/held/.*/(consumers|consumer_count|reason|wait)',  # a node waits a while for the holder of a message
     r'/mailboxes/backing-off/partitions/0/subscriptions/0/oldest',  # releases up to 0.7.0 counted a back-off as age
+    r'/mailboxes/rewound/partitions/0/subscriptions/0/oldest',  # after a kill, a replay counts from its storing
+    r'/mailboxes/(forgetful|giving-up)/partitions/0/ids',  # the default window has passed
     r'/replies/exchange list/.*/(published|routed)(_per_s)?',
     r'/replies/vhost list/.*/usage/(messages|bytes)',  # counted now and then
     r'/messages/.*/(n|last|crc)'))  # of the line in its file

@@ -32,7 +32,7 @@ class HeldLetters(Steps):
         redrive = self.begin_redrive()
         purge = self.cluster.background(f'--json --timeout 60s mailbox purge {self.jobs} --key k')
         until(lambda: not self.do(f'mailbox peek {self.jobs} --key k').stdout, 'the removal of the letter')
-        self.do(f'vhost update {self.host} --max-messages 0')
+        self.do(f'vhost update {self.host} --max-messages 100')
         self.assertEqual(redrive.wait(harness.PATIENCE), 0)
         self.assertEqual(json.loads(purge.communicate(timeout=harness.PATIENCE)[0])['stored'], 1)
         self.do(f'publish {self.jobs} later --key k')
@@ -44,7 +44,7 @@ class HeldLetters(Steps):
             refused = self.do(f'--timeout 1s mailbox purge {mailbox} --id 7', check=False)
             self.assertNotEqual(refused.returncode, 0)
             self.assertIn('a redrive holds', refused.stderr)
-        self.do(f'vhost update {self.host} --max-messages 0')
+        self.do(f'vhost update {self.host} --max-messages 100')
         self.assertEqual(redrive.wait(harness.PATIENCE), 0)
         self.do(f'mailbox purge {self.jobs} --id 7')
         self.assertEqual(self.bodies(self.jobs), [])
@@ -69,7 +69,7 @@ class FastRedrive(Steps):
         self.do('mailbox import dead', input='\n'.join(lines))
         redrive = self.cluster.background('mailbox redrive dead --to jobs')
         while redrive.poll() is None:
-            found = self.do(f'mailbox peek jobs --key k1 --count {self.LETTERS} --format json').stdout.splitlines()
+            found = self.do(f'mailbox peek jobs --key k1 --count 10000 --format json').stdout.splitlines()
             self.assertEqual(len({json.loads(line)['body'] for line in found}), self.LETTERS // self.KEYS)
         self.assertEqual(redrive.returncode, 0)
 

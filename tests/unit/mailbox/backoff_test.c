@@ -65,12 +65,6 @@ STORY(backoff, a_named_zero_turns_it_off, WITH(.no_backoff = true)) {
     fails(w, 5, 0);
 }
 
-STORY(backoff, it_waits_for_the_end_of_the_upgrade, with_a_job(JOBS())) {
-    fails(w, 5, 0);
-    mailbox_use_level(w->leader, RELEASE_LEVEL);
-    fails(w, 1, 1600);
-}
-
 STORY(backoff, a_named_one_wins_and_counts_closes, WITH(.retry_min = USEC_S, .retry_max = 4 * USEC_S)) {
     fails(w, 1, 1000);
     closes(w, 1, 2000);

@@ -125,7 +125,7 @@ static uint8_t checkpoint_version(const struct mailbox *m) {
 
 /* The last release demands the version that fits the level, in a snapshot and after a rollback. */
 Test(checkpoint, an_idle_partition_keeps_its_old_format_until_its_first_entry) {
-    static const uint8_t versions[] = {[1] = 2, [2] = 2, 3, 4, 5, 6, 6, 7};
+    static const uint8_t versions[] = {[1] = 2, [2] = 2, 3, 4, 5, 6, 6, 7, 8};
     for (uint32_t level = LEVEL_FIRST; level < sizeof versions; level++) {
         struct world *w = JOBS(.stored_level = level);
         world_publish_next(w, 1);
@@ -137,7 +137,7 @@ Test(checkpoint, an_idle_partition_keeps_its_old_format_until_its_first_entry) {
         world_publish_next(w, 1);
         cr_assert(eq(int, w->log[before].type, ENTRY_LEVEL));
         cr_assert(eq(uint, checkpoint_level(w->follower), RELEASE_LEVEL));
-        cr_assert(eq(u8, checkpoint_version(w->follower), 8));
+        cr_assert(eq(u8, checkpoint_version(w->follower), 9));
         world_clear_trace(w);
         world_close(w);
     }

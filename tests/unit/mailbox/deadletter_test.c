@@ -9,7 +9,7 @@
 static struct world *dying(uint32_t max_deliveries, const char *target, unsigned count) {
     struct world initial = {.partition = 5, .settings = {.max_deliveries = max_deliveries}};
     strcpy(initial.settings.dead_letter, target);
-    initial.level = target[0] ? RELEASE_LEVEL : 0;
+    initial.level = RELEASE_LEVEL;
     return world_leased(&initial, count);
 }
 
@@ -63,7 +63,8 @@ STORY(deadletter, releases_do_not_count_as_attempts, dying(1, "dlq", 1)) {
     cr_expect(eq(u64, world_stats(w).dying, 0));
 }
 
-STORY(deadletter, without_a_target_the_message_is_counted_as_dropped, dying(1, "", 2)) {
+STORY(deadletter, without_a_target_or_an_aside_the_message_is_counted_as_dropped,
+      world_leased(&(struct world){.settings = {.max_deliveries = 1, .auto_delete = true}}, 2)) {
     world_settle(w, 'A', SETTLE_REJECT, 0, 1, 0);
     world_settle(w, 'A', SETTLE_NACK, 1, 1, 0);
     EXPECT(w, "settled done\ndead batch 1\nsettled done\n");

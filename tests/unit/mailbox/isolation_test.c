@@ -120,19 +120,6 @@ Test(isolation, begins_by_default_at_the_second_loss) {
     }
 }
 
-Test(isolation, is_only_for_named_last_attempts_until_the_upgrade_is_finished) {
-    for (uint32_t limit = 0; limit < 5; limit++) {
-        for (usec_t window = 0; window <= WINDOW; window += WINDOW) {
-            struct world *w = JOBS(.settings = {.max_deliveries = limit, .isolate_retries = window});
-            world_publish_next(w, JOBS_HELD);
-            lose(w, limit == 1 || limit == 2 ? (int)limit - 1 : 2);
-            start(w, 'A');
-            HOLDS('A', window && limit == 3 ? 1 : JOBS_HELD);
-            world_close(w);
-        }
-    }
-}
-
 STORY(isolation, a_single_loss_holds_a_batch_for_a_second_at_most, WITH(2, 0)) {
     world_publish_next(w, JOBS_HELD);
     lose(w, 1);

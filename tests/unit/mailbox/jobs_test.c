@@ -139,13 +139,12 @@ static void publish_ids(struct world *w, uint32_t thousands) {
     world_clear_trace(w);
 }
 
-STORY(ids, a_million_are_the_limit_only_before_the_upgrade, JOBS(.settings = {.dedup_window = USEC_S})) {
+STORY(ids, a_million_are_no_limit_and_are_freed, JOBS(.settings = {.dedup_window = USEC_S})) {
     publish_ids(w, 1000);
     PUBLISH(w, {ID("new")});
     PUBLISH(w, {ID("\0\0\0\0")});
-    mailbox_use_level(w->leader, RELEASE_LEVEL);
     PUBLISH(w, {ID("new")});
-    EXPECT(w, "refused j/1001 FULL\nreceipt j/1002 at 1000000 -0\nreceipt j/1003 at 1000000\n");
+    EXPECT(w, "receipt j/1001 at 1000000\nreceipt j/1002 at 1000001 -0\nreceipt j/1003 at 1000001 -0\n");
     cr_expect(gt(sz, mailbox_memory(w->follower), 40000000));
     world_wait(w, 12 * USEC_S);
     cr_expect(lt(sz, mailbox_memory(w->follower), MIB));

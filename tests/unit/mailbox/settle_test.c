@@ -165,10 +165,13 @@ Test(settle, a_message_that_seems_delayed_can_be_settled_by_its_consumer) {
         EXPECT(w, "");
         world_commit(w, 9);
         bool again = kinds[i] == SETTLE_NACK || kinds[i] == SETTLE_RELEASE;
+        bool is_kept = kinds[i] == SETTLE_REJECT; /* for the aside */
         const char *got = kinds[i] == SETTLE_NACK ? "settled done\nready 1: 1\nB gets 0 #2 attempt 3\n"
                           : again                 ? "settled done\nready 1: 1\nB gets 0 #2 attempt 2\n"
+                          : is_kept               ? "settled done\n"
                                                   : "dead batch 1\nsettled done\n";
         EXPECT(w, got);
+        cr_expect(eq(u64, world_stats(w).dying, is_kept));
         world_close(w);
     }
 }
