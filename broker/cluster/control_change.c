@@ -18,6 +18,7 @@
 #include "testing/mutation.h"
 #include "base/xalloc.h"
 #include "cluster/control_private.h"
+#include "cluster/metadata_asides.h"
 #include "cluster/faults.h"
 
 enum { DROPS_PER_TURN_MAX = 1024 };
@@ -553,6 +554,23 @@ void control_plan(struct control *c, usec_t now, struct control_effects *fx) {
 
 /* ---- requests ---- */
 
+/* An aside with one or two copies shares the nodes of its source, so that both outlast the same failures. */
+static void place_with_source(const struct control *c, struct command *create) {
+    const struct metadata_mailbox *source = asides_source(c->m, create->mailbox_create.name);
+    struct placing *at = &create->mailbox_create.placing[0];
+    if (!source || at->set.count > 2)
+        return;
+    for (uint32_t i = 0; i < source->partitions_count; i++) {
+        const struct replica_record *r = &metadata_partition(c->m, source->partitions[i])->record;
+        bool runs = replica_set_has(&r->current, r->leader) && control_usable(c, r->leader);
+        if (runs && !r->activating && r->current.count == at->set.count) {
+            at->set = r->current;
+            at->leader = r->leader;
+            return;
+        }
+    }
+}
+
 enum err control_prepare(struct control *c, struct command *request, struct err_detail *detail) {
     if (request->type == COMMAND_NODE_STATE)
         return control_may_leave(c, request, detail);
@@ -590,6 +608,8 @@ enum err control_prepare(struct control *c, struct command *request, struct err_
     enum err err =
         placement_new(&v, s->partitions, metadata_replicas(c->m, s), request->mailbox_create.placing);
     free(v.nodes);
+    if (err == ERR_OK && s->aside)
+        place_with_source(c, request);
     if (s->durability != DURABILITY_NONE)
         control_place_copies(c, request);
     return err == ERR_OK ? ERR_OK : err_set(detail, err, "no running node can hold a replica");

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* Decides which mailboxes are asides (model/aside.h), and gives a new aside its limits. */
+/* Decides which mailboxes are asides (model/aside.h), and adapts the defaults of an aside to its source. */
 #include "cluster/metadata_asides.h"
 
 #include "base/minmax.h"
@@ -17,12 +17,49 @@ const struct metadata_mailbox *asides_find(const struct metadata *m, const char 
     return b && b->settings.aside ? b : NULL;
 }
 
-bool asides_name_is_taken(const struct metadata *m, const char *mailbox, const struct mailbox_settings *s) {
+/* ---- derived settings ---- */
+
+static bool is_name_taken(const struct metadata *m, const char *mailbox, const struct mailbox_settings *s) {
     char name[NAME_BYTES_MAX + 1];
-    if (!past_has_safe_defaults(m) || !aside_is_wanted(s) || !aside_name(mailbox, name))
+    bool is_wanted = past_asides_follow(m) ? aside_is_wanted(s) : aside_takes_rejected(s);
+    if (!past_has_safe_defaults(m) || !is_wanted || !aside_name(mailbox, name))
         return false;
     const struct metadata_mailbox *b = metadata_mailbox_named(m, name);
     return b && !b->settings.aside && !MUTATED(any_mailbox_is_aside);
+}
+
+uint64_t asides_room_for(const struct metadata_mailbox *source, uint64_t limit) {
+    uint64_t subscriptions = MAX(source->subscriptions_count, 1);
+    return limit > UINT64_MAX / subscriptions ? UINT64_MAX : limit * subscriptions;
+}
+
+static uint64_t chosen_rows(const struct declaration *d) {
+    return (declaration_named(d) | settings_rows_of(d->chosen)) & ~SETTING_BIT(aside);
+}
+
+/* Whether somebody has given the aside a job beyond the letters of its source. */
+static bool has_other_use(const struct metadata *m, const char *name) {
+    const struct metadata_mailbox *b = metadata_mailbox_named(m, name);
+    struct dead_letter_slot *as_target;
+    HASH_FIND_STR(m->dead_letters, name, as_target);
+    return as_target || exchanges_bindings_to(&m->exchanges, name) || (b && b->subscriptions_count > 1);
+}
+
+void asides_derive(const struct metadata *m, const char *mailbox, const struct declaration *d,
+                   struct mailbox_settings *in_force) {
+    in_force->aside_taken = is_name_taken(m, mailbox, in_force);
+    if (!in_force->aside || !past_asides_follow(m))
+        return;
+    const struct metadata_mailbox *source = asides_source(m, mailbox);
+    const struct metadata_mailbox *before = metadata_mailbox_named(m, mailbox);
+    in_force->source_messages = before ? before->settings.source_messages : 0;
+    if (source && !source->settings.max_bytes) {
+        uint64_t letters = asides_room_for(source, source->settings.max_messages);
+        in_force->source_messages = MAX(in_force->source_messages, letters);
+    }
+    /* Only partition 0 decides the end. A program that has declared a queue expects the queue to stay. */
+    bool is_plain = !chosen_rows(d) && in_force->partitions == 1 && !in_force->limit_ready;
+    in_force->is_leftover = !source && is_plain && !has_other_use(m, mailbox);
 }
 
 /* ---- creations ---- */
@@ -32,11 +69,28 @@ bool asides_is_created(const struct metadata *m, const struct command *create) {
     if (s->aside || create->mailbox_create.named & SETTING_BIT(aside))
         return s->aside;
     const struct metadata_mailbox *source = asides_source(m, create->mailbox_create.name);
-    return past_has_safe_defaults(m) && source && aside_is_wanted(&source->settings) && aside_may_be(s);
+    bool is_claimed = source && aside_name_is_claimed(&source->settings, metadata_level(m));
+    return past_has_safe_defaults(m) && is_claimed && aside_may_be(s);
 }
 
-static uint64_t default_bytes(const struct mailbox_settings *source) {
-    return source->max_bytes ? source->max_bytes : ASIDE_BYTES;
+/* The source may be NULL. */
+static uint64_t default_bytes(const struct metadata *m, const struct metadata_mailbox *source) {
+    uint64_t limit = source ? source->settings.max_bytes : 0;
+    if (!limit)
+        return ASIDE_BYTES;
+    return past_asides_follow(m) ? asides_room_for(source, limit) : limit;
+}
+
+/* Only a mailbox with enough replicas may expire. An aside with fewer ends as a leftover. */
+static void take_replicas(const struct mailbox_settings *source, struct declaration *d) {
+    uint64_t chosen = chosen_rows(d);
+    bool may_expire = source->replicas >= SETTINGS_LIFETIME_REPLICAS_MIN;
+    bool needs_more = !may_expire && d->own.expires && chosen & SETTING_BIT(expires);
+    if (chosen & SETTING_BIT(replicas) || needs_more)
+        return;
+    d->own.replicas = source->replicas;
+    if (!may_expire)
+        d->own.expires = 0;
 }
 
 void asides_take_defaults(const struct metadata *m, const char *name, struct declaration *d) {
@@ -46,37 +100,70 @@ void asides_take_defaults(const struct metadata *m, const char *name, struct dec
     uint64_t named = declaration_named(d);
     declaration_set_named(d, named);
     s->aside = true;
+    if (past_asides_follow(m) && source)
+        take_replicas(from, d);
+    if (past_asides_follow(m) && s->limit_ready && from->limit_ready)
+        return; /* a program for RabbitMQ may keep messages of its own in the queue, and expects no limits */
     if (named & SETTING_BIT(overflow) && s->overflow == OVERFLOW_REJECT)
         return; /* with a limit that nobody has chosen, such an aside would stop its mailbox */
     if (!(named & SETTING_BIT(ttl)))
         s->ttl = ASIDE_AGE_US;
     if (!(named & SETTING_BIT(max_bytes)))
-        s->max_bytes = default_bytes(from);
+        s->max_bytes = default_bytes(m, source);
     if (!(named & SETTING_BIT(overflow)) && !MUTATED(full_aside_refuses))
         s->overflow = OVERFLOW_DROP_OLDEST;
     if (named & ~SETTING_BIT(aside))
         return; /* a later aside would not have the chosen settings, so this one does not expire */
-    s->expires = ASIDE_AGE_US;
-    s->replicas = MAX(s->replicas, from->replicas);
+    if (!past_asides_follow(m))
+        s->replicas = MAX(s->replicas, from->replicas);
+    if (!past_asides_follow(m) || s->replicas >= SETTINGS_LIFETIME_REPLICAS_MIN)
+        s->expires = ASIDE_AGE_US;
     if (from->durability == DURABILITY_WRITTEN)
         s->durability = DURABILITY_WRITTEN;
 }
 
-void asides_follow_limit(struct apply *a, const struct metadata_mailbox *source) {
-    const struct metadata_mailbox *aside = source->settings.aside ? NULL : asides_find(a->m, source->name);
+/* ---- changes of the source ---- */
+
+/* Returns true if the limit has grown. */
+static bool grow_limit(const struct metadata *m, const struct metadata_mailbox *source, struct declaration *d) {
+    bool has_default = d->own.max_bytes && !(declaration_named(d) & SETTING_BIT(max_bytes));
+    if (!has_default || d->own.max_bytes >= default_bytes(m, source))
+        return false;
+    d->own.max_bytes = default_bytes(m, source);
+    return true;
+}
+
+static void put_aside(struct apply *a, const struct metadata_mailbox *aside, struct declaration *d) {
     const struct policy *policies[POLICY_LAYERS];
     struct mailbox_settings next;
+    policies_named(a->m, aside->name, d, policies);
+    settings_in_force(policies, aside->name, d, &next);
+    asides_derive(a->m, aside->name, d, &next);
+    mailbox_put(a, &metadata_slot_named(a->m, aside->name)->mailbox, d, &next);
+}
+
+void asides_follow(struct apply *a, const char *mailbox) {
+    const struct metadata_mailbox *aside = past_asides_follow(a->m) ? asides_find(a->m, mailbox) : NULL;
     struct declaration d;
     if (!aside)
         return;
+    const struct metadata_mailbox *source = asides_source(a->m, aside->name);
     mailbox_declaration(aside, &d);
-    bool has_default = d.own.max_bytes && !(declaration_named(&d) & SETTING_BIT(max_bytes));
-    if (!has_default || d.own.max_bytes >= default_bytes(&source->settings))
+    if (source) {
+        grow_limit(a->m, source, &d);
+        take_replicas(&source->settings, &d);
+    }
+    put_aside(a, aside, &d);
+}
+
+void asides_follow_limit(struct apply *a, const struct metadata_mailbox *source) {
+    const struct metadata_mailbox *aside = source->settings.aside ? NULL : asides_find(a->m, source->name);
+    struct declaration d;
+    if (!aside || past_asides_follow(a->m))
         return;
-    d.own.max_bytes = default_bytes(&source->settings);
-    policies_named(a->m, aside->name, &d, policies);
-    settings_in_force(policies, aside->name, &d, &next);
-    mailbox_put(a, &metadata_slot_named(a->m, aside->name)->mailbox, &d, &next);
+    mailbox_declaration(aside, &d);
+    if (grow_limit(a->m, source, &d))
+        put_aside(a, aside, &d);
 }
 
 void asides_note_name(struct apply *a, const char *name) {
@@ -85,7 +172,7 @@ void asides_note_name(struct apply *a, const char *name) {
         return;
     struct mailbox_settings next = source->settings;
     struct declaration d;
-    next.aside_taken = asides_name_is_taken(a->m, source->name, &next);
+    next.aside_taken = is_name_taken(a->m, source->name, &next);
     if (next.aside_taken == source->settings.aside_taken)
         return;
     mailbox_declaration(source, &d);

@@ -6,18 +6,25 @@
 #include "cluster/metadata_apply.h"
 #include "model/aside.h"
 
+#define TEXT_ORPHANS_COUNT "; redrive or delete the asides of deleted mailboxes"
+
 /* Returns NAME for the name NAME.aside. Returns NULL if NAME is missing, or is an aside itself. */
 const struct metadata_mailbox *asides_source(const struct metadata *m, const char *name);
 /* Returns the aside of this mailbox, which may be missing itself; or NULL. */
 const struct metadata_mailbox *asides_find(const struct metadata *m, const char *mailbox);
-/* Returns the setting aside_taken for this mailbox. */
-bool asides_name_is_taken(const struct metadata *m, const char *mailbox, const struct mailbox_settings *s);
-/* A creation makes an aside if it asks for one, or if NAME exists and keeps its failed messages. */
+/* Adds the derived settings of model/aside.h to the settings in force. */
+void asides_derive(const struct metadata *m, const char *mailbox, const struct declaration *d,
+                   struct mailbox_settings *in_force);
+/* Returns a limit of the source for all its subscriptions, because each of them makes letters of its own. */
+uint64_t asides_room_for(const struct metadata_mailbox *source, uint64_t limit);
+/* A creation makes an aside if it asks for one, or if NAME exists and claims the name. */
 bool asides_is_created(const struct metadata *m, const struct command *create);
 /* Sets the limits of a new aside, unless its creation names them. */
 void asides_take_defaults(const struct metadata *m, const char *name, struct declaration *d);
-/* Call this function after a mailbox was created, or its max-bytes has changed. A default limit only grows.
- */
+/* Adapts the aside of this mailbox. Call this function after the mailbox was created or deleted, and after it
+ * got other settings or a subscription. A default limit only grows. */
+void asides_follow(struct apply *a, const char *mailbox);
+/* Below STORED_FOLLOWING_ASIDES, after a mailbox was created or its max-bytes has changed. */
 void asides_follow_limit(struct apply *a, const struct metadata_mailbox *source);
 /* Call this function after a mailbox with this name was created or deleted. */
 void asides_note_name(struct apply *a, const char *name);

@@ -14,7 +14,8 @@ struct mailbox_slot {
     struct metadata_mailbox mailbox;
     UT_hash_handle hh; /* by name */
     struct avl_node in_vhost;
-    bool is_queue; /* it counts toward max-queues */
+    bool is_queue;  /* it counts toward max-queues */
+    bool is_orphan; /* an aside without its mailbox */
 };
 
 /* Which node and shard a member belongs to. */
@@ -115,6 +116,9 @@ bool sites_decode(struct decoder *d, struct metadata_sites *out);
 
 /* metadata_vhost_contents.c */
 bool metadata_is_queue(const char *mailbox, const struct mailbox_settings *s);
+/* Asides without their mailboxes have an allowance, which equals max-queues. Returns how many would exceed
+ * the allowance if the host had `more` further ones. These count as queues. */
+uint64_t metadata_vhost_orphans_beyond(const struct metadata *m, const char *stored_name, unsigned more);
 void metadata_contents_add(struct metadata *m, struct mailbox_slot *slot);
 void metadata_contents_remove(struct metadata *m, struct mailbox_slot *slot);
 void metadata_contents_clear(struct metadata *m);

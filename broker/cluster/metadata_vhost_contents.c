@@ -5,6 +5,7 @@
 
 #include "base/check.h"
 #include "base/hash.h"
+#include "base/minmax.h"
 #include "base/xalloc.h"
 #include "cluster/metadata_asides.h"
 
@@ -12,7 +13,7 @@
 struct vhost_contents {
     char prefix[ROUTE_PREFIX_BYTES];
     struct avl mailboxes; /* by id */
-    uint64_t queues;
+    uint64_t queues, orphans;
     UT_hash_handle hh;
 };
 
@@ -50,23 +51,23 @@ bool metadata_is_queue(const char *mailbox, const struct mailbox_settings *s) {
     return !s->owner[0] || !route_is_for_replies(mailbox);
 }
 
-/* An aside counts as a queue only while its mailbox is missing. */
-static void count_aside_of(struct metadata *m, const struct metadata_mailbox *source, bool counts) {
+static void count_aside_of(struct metadata *m, const struct metadata_mailbox *source, bool is_orphan) {
     char name[NAME_BYTES_MAX + 1];
     struct mailbox_slot *aside = aside_name(source->name, name) ? metadata_slot_named(m, name) : NULL;
     if (!aside || !aside->mailbox.settings.aside || source->settings.aside)
         return;
     struct vhost_contents *c = contents_find(m, name);
-    c->queues = c->queues - aside->is_queue + counts;
-    aside->is_queue = counts;
+    c->orphans = c->orphans - aside->is_orphan + is_orphan;
+    aside->is_orphan = is_orphan;
 }
 
 void metadata_contents_add(struct metadata *m, struct mailbox_slot *slot) {
     struct vhost_contents *c = contents_get(m, slot->mailbox.name);
-    slot->is_queue = metadata_is_queue(slot->mailbox.name, &slot->mailbox.settings);
-    if (slot->mailbox.settings.aside && asides_source(m, slot->mailbox.name))
-        slot->is_queue = false;
+    bool is_aside = slot->mailbox.settings.aside;
+    slot->is_queue = !is_aside && metadata_is_queue(slot->mailbox.name, &slot->mailbox.settings);
+    slot->is_orphan = is_aside && !asides_source(m, slot->mailbox.name);
     c->queues += slot->is_queue;
+    c->orphans += slot->is_orphan;
     count_aside_of(m, &slot->mailbox, false);
     avl_insert(&c->mailboxes, &slot->in_vhost, NULL);
 }
@@ -75,6 +76,7 @@ void metadata_contents_remove(struct metadata *m, struct mailbox_slot *slot) {
     struct vhost_contents *c = contents_find(m, slot->mailbox.name);
     CHECK(c);
     c->queues -= slot->is_queue;
+    c->orphans -= slot->is_orphan;
     count_aside_of(m, &slot->mailbox, true);
     avl_remove(&c->mailboxes, &slot->in_vhost);
     contents_drop_if_empty(m, c);
@@ -91,9 +93,17 @@ const struct metadata_mailbox *metadata_mailbox_next_in(const struct metadata *m
     return node ? &AVL_ITEM(node, struct mailbox_slot, in_vhost)->mailbox : NULL;
 }
 
+uint64_t metadata_vhost_orphans_beyond(const struct metadata *m, const char *stored_name, unsigned more) {
+    const struct vhost_contents *c = contents_find(m, stored_name);
+    const struct vhost *v = metadata_vhost(m, stored_name);
+    uint64_t orphans = (c ? c->orphans : 0) + more;
+    uint64_t allowance = v && past_asides_follow(m) ? v->limits[VHOST_QUEUES] : 0;
+    return orphans - MIN(orphans, allowance);
+}
+
 uint64_t metadata_vhost_queues(const struct metadata *m, const char *stored_name) {
     const struct vhost_contents *c = contents_find(m, stored_name);
-    return c ? c->queues : 0;
+    return c ? c->queues + metadata_vhost_orphans_beyond(m, stored_name, 0) : 0;
 }
 
 uint64_t metadata_vhost_bindings(const struct metadata *m, const char *stored_name) {

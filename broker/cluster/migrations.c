@@ -141,6 +141,19 @@ static void mailboxes_become_asides(struct apply *a) {
             asides_adopt(a, metadata_slot_named(a->m, b->name));
 }
 
+/* ---- to STORED_FOLLOWING_ASIDES ---- */
+
+/* Queues learn that an ordinary mailbox has the name of their aside, and asides adapt to their sources. */
+static void asides_follow_sources(struct apply *a) {
+    const struct metadata_mailbox *b;
+    char source[ROUTE_NAME_BYTES];
+    for (uint64_t after = 0; (b = metadata_mailbox_next(a->m, after)); after = b->id) {
+        asides_note_name(a, b->name);
+        if (aside_source(b->name, source))
+            asides_follow(a, source);
+    }
+}
+
 /* ---- all migrations ---- */
 
 static bool is_crossed(uint32_t step, uint32_t from, uint32_t to) {
@@ -168,4 +181,6 @@ void migrate_to_level(struct apply *a, uint32_t level) {
         mailboxes_take_safe_defaults(a);
         mailboxes_become_asides(a);
     }
+    if (is_crossed(STORED_FOLLOWING_ASIDES, from, level))
+        asides_follow_sources(a);
 }

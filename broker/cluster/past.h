@@ -49,5 +49,6 @@ PAST_RULE(past_marks_all_updates, STORED_UPDATED_FIELDS)
 PAST_RULE(past_release_renumbers_crashes, STORED_RELEASED_CRASHES)
 PAST_RULE(past_has_owner_runs, STORED_OWNER_RUNS)
 PAST_RULE(past_has_safe_defaults, STORED_SAFE_DEFAULTS)
+PAST_RULE(past_asides_follow, STORED_FOLLOWING_ASIDES)
 
 #endif

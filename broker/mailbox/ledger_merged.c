@@ -248,7 +248,7 @@ void batches_merge(struct ledger *l, const struct entry *entry, struct ledger_ch
     if (merge.forgets_sizes)
         sizes_note_sum(all, b, sources_unpack(merge.sources).body_bytes);
     else if (l->settings.limit_ready)
-        sizes_note(all, b, entry->body, true);
+        sizes_note(l, b, entry->body, true);
     l->stored_messages += h.count;
     l->stored_bytes += b->bytes;
     batch_set_unsettled(l, b, (uint32_t)merge.unsettled);

@@ -1,16 +1,31 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * The size of each body, in a mailbox whose limits count only bodies. A byte cap may come at any time, so all
- * such mailboxes know the sizes. They are apart from the other traits, so that most batches need only 4
- * bytes.
+ * The size with which each message counts against max-bytes, in two kinds of mailbox:
+ *
+ *   an AMQP queue   the body. A byte cap may come at any time, so all queues know the sizes
+ *   an aside        the size in the letter's source, so that a full source fits
+ *
+ * The sizes are apart from the other traits, so that most batches need only 4 bytes.
  */
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/body.h"
 #include "base/check.h"
+#include "base/minmax.h"
 #include "base/xalloc.h"
 #include "mailbox/ledger.h"
+#include "model/annotations.h"
+#include "model/route.h"
+#include "proto/attributes.h"
 #include "proto/batch_body.h"
+#include "testing/mutation.h"
+
+/* The sizes are in checkpoints, so other numbers need another release level. */
+enum {
+    ADDED_VALUE_BYTES_MAX = 255, /* a longer header counts, whoever has added it */
+    LETTER_BYTES_PER_WEIGHT_MAX = 1024
+};
 
 union size_list {
     uint32_t *sizes;
@@ -65,12 +80,52 @@ static void note(struct batches *all, const struct stored_batch *b, uint32_t mes
         s->lists[x->value].sizes[message] = size;
 }
 
-void sizes_note(struct batches *all, const struct stored_batch *b, const struct body *body, bool saved) {
+static bool has_prefix(struct batch_string text, const char *prefix) {
+    return text.size >= strlen(prefix) && memcmp(text.data, prefix, strlen(prefix)) == 0;
+}
+
+static bool may_come_from_death(struct batch_string name) {
+    static const char *const prefixes[] = {DEAD_PREFIX, ROUTE_KEY_HEADER, ROUTE_EXCHANGE_HEADER,
+                                           ANNOTATIONS_HEADER};
+    for (size_t i = 0; i < sizeof prefixes / sizeof *prefixes; i++)
+        if (has_prefix(name, prefixes[i]))
+            return true;
+    return false;
+}
+
+static size_t size_before_death(const struct batch_message *m) {
+    struct batch_field fields[BATCH_HEADERS_MAX];
+    size_t count = batch_fields(m, fields), own = 0;
+    for (size_t i = 0; i < count; i++) {
+        struct batch_string name = {fields[i].name, fields[i].name_size};
+        if (fields[i].value_size > ADDED_VALUE_BYTES_MAX || !may_come_from_death(name))
+            fields[own++] = fields[i];
+    }
+    return batch_message_bytes(m->key.size, fields, own, m->payload.size);
+}
+
+/* A source with a declared name may be an AMQP queue. Every letter weighs something, so that their number
+ * has a bound. */
+static size_t letter_weight(const struct batch_message *m) {
+    struct batch_attributes attributes;
+    struct batch_death last;
+    attributes_read(m->attributes, &attributes);
+    if (!deaths_next(&attributes.deaths, &last) || MUTATED(letters_count_in_full))
+        return m->bytes;
+    size_t in_source = last.declared.size ? m->payload.size : size_before_death(m);
+    return MAX(in_source, m->bytes / LETTER_BYTES_PER_WEIGHT_MAX + 1);
+}
+
+uint32_t message_weight(const struct mailbox_settings *s, const struct batch_message *m) {
+    return (uint32_t)(s->limit_ready ? m->payload.size : letter_weight(m));
+}
+
+void sizes_note(struct ledger *l, const struct stored_batch *b, const struct body *body, bool saved) {
     struct batch_cursor cursor = batch_body_messages(body);
     struct batch_message m;
     for (uint32_t i = 0; i < b->count; i++) {
         CHECK(batch_next(&cursor, &m));
-        note(all, b, i, (uint32_t)m.payload.size, saved);
+        note(&l->batches, b, i, message_weight(&l->settings, &m), saved);
     }
 }
 
@@ -93,12 +148,13 @@ void sizes_forget(struct batches *all, const struct stored_batch *b) {
     all->traits_bytes -= list_bytes(b);
 }
 
-bool ledger_counts_bodies(const struct mailbox_settings *s) {
-    return s->limit_ready && s->max_bytes;
+bool ledger_weighs(const struct mailbox_settings *s) {
+    return (s->limit_ready || s->aside) && s->max_bytes;
 }
 
 bool batch_lacks_sizes(const struct ledger *l, const struct stored_batch *b) {
-    return l->settings.limit_ready && !sizes_of(&l->batches, b).known;
+    bool needs_sizes = l->settings.limit_ready || ledger_weighs(&l->settings);
+    return needs_sizes && !sizes_of(&l->batches, b).known;
 }
 
 uint32_t batch_weight_steps(const struct batches *all, const struct stored_batch *b) {

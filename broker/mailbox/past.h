@@ -25,7 +25,9 @@ enum {
     /* The ids of restored and imported messages are remembered even beyond IDS_OF_LEVEL_9. */
     STORED_UNLIMITED_IDS = 10,
     /* Removed and cancelled messages, and replays. */
-    STORED_REPLAYS = 10
+    STORED_REPLAYS = 10,
+    /* The sizes that the letters of an aside had in their source. */
+    STORED_LETTER_SIZES = 11
 };
 
 enum { IDS_OF_LEVEL_9 = 1000000 };

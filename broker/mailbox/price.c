@@ -150,11 +150,12 @@ static uint64_t excess_under(struct count *c, const struct mailbox_settings *s) 
 static uint64_t count_unkept(struct count *c, const struct queue *q, uint64_t first, uint64_t end) {
     struct returned history;
     uint64_t unkept = 0;
-    if (aside_of(c->d) == ASIDE_NONE)
+    if (aside_for(c->d, DEAD_LETTER_MAX_DELIVERIES) == ASIDE_NONE)
         return end - first;
     for (uint64_t next; first < end && c->steps-- > 0; first = next) {
         next = returned_run(q->subscription, first, end, &history);
-        unkept += unattended(history.reason) ? next - first : 0;
+        bool is_kept = history.reason == DEAD_LETTER_SET_ASIDE || aside_for(c->d, history.reason) != ASIDE_NONE;
+        unkept += is_kept ? 0 : next - first;
     }
     return unkept;
 }

@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
  * Below STORED_BODY_SIZES, checkpoints have the sizes of bodies only for batches that were stored under a
- * byte cap. A backlog that is merged without a cap forgets differing sizes. A leader with a cap reads such
- * batches. Until then their weight is an estimate, so the cap removes nothing. The same holds while the
- * queues of a long backlog sum up their bytes, after a change of leader or settings.
+ * byte cap. Below STORED_LETTER_SIZES, they have no sizes for an aside. A backlog that is merged without a
+ * cap forgets differing sizes. A leader with a cap reads such batches. Until then their weight is an
+ * estimate, so the cap removes nothing. The same holds while the queues of a long backlog sum up their bytes,
+ * after a change of leader or settings.
  */
 #include "base/minmax.h"
 #include "mailbox/dispatcher.h"
@@ -14,7 +15,7 @@ bool weighing_is_due(const struct dispatcher *d) {
     const struct batches *all = &d->ledger->batches;
     if (d->weighing.counted != UINT64_MAX)
         return true;
-    return all->sizes.known < all->count && !d->weighing.done && ledger_counts_bodies(&d->ledger->settings);
+    return all->sizes.known < all->count && !d->weighing.done && ledger_weighs(&d->ledger->settings);
 }
 
 static void count_in_queues(struct dispatcher *d, uint64_t first, uint64_t end, bool adds) {
@@ -32,7 +33,7 @@ static void count_in_queues(struct dispatcher *d, uint64_t first, uint64_t end, 
 
 static void weigh(struct dispatcher *d, const struct stored_batch *b, const struct body *body) {
     count_in_queues(d, b->base, batch_end(b), false);
-    sizes_note(&d->mailbox->ledger.batches, b, body, false);
+    sizes_note(&d->mailbox->ledger, b, body, false);
     count_in_queues(d, b->base, batch_end(b), true);
 }
 
@@ -102,7 +103,7 @@ void weighing_read(struct dispatcher *d, uint64_t index, const struct body *body
     const struct stored_batch *b = batches_by_index(&d->ledger->batches, index); /* NULL: dead or merged */
     ranges_clear(&w->reading, index, index + 1);
     w->bytes -= asked.b;
-    if (b && body && ledger_counts_bodies(&d->ledger->settings)) {
+    if (b && body && ledger_weighs(&d->ledger->settings)) {
         weigh(d, b, body);
     } else if (b) {
         w->next = MIN(b->base, w->next);

@@ -135,6 +135,8 @@
     X(named_window_forgets, "only the default window forgets early: a repeated publish is stored twice") \
     X(ids_not_in_checkpoint, "checkpoints contain the ids: a repeated publish is stored twice") \
     X(failed_jobs_dropped, "a failed job that no target takes goes to the aside: it is deleted") \
+    X(queue_drops_exhausted, "an AMQP queue keeps a job that has used up its deliveries: it is deleted") \
+    X(letters_count_in_full, "an aside counts a letter at its size in the source: a full mailbox does not fit") \
     X(aside_not_created, "a leader asks for its missing aside: failed jobs wait for ever") \
     X(any_mailbox_is_aside, "an ordinary mailbox with the name of an aside gets no letters: its users read failed jobs") \
     X(full_aside_refuses, "a full aside drops its oldest letters: failed jobs stop their mailbox") \

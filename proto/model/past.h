@@ -21,7 +21,9 @@ enum {
     STORED_REJECTING_POLICIES = 10,
     STORED_NAMED_SETTINGS = 10, /* the rows that a creation or an update names */
     STORED_SAFE_DEFAULTS = 10,
-    STORED_KEY_LIMIT_SETTING = 10
+    STORED_KEY_LIMIT_SETTING = 10,
+    /* AMQP queues have asides. An aside follows its source, and has an allowance once the source is gone. */
+    STORED_FOLLOWING_ASIDES = 11
 };
 
 #endif

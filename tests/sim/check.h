@@ -129,6 +129,8 @@ struct log {
     size_t dead_letters_count, dead_letters_capacity;
     uint64_t dead_messages; /* in these batches */
     uint64_t letters_shed;  /* of an aside: dropped to make room */
+    uint32_t *letter_sizes; /* of an aside, by offset: what each letter counted in its source */
+    size_t letter_sizes_capacity;
     uint64_t keeps_from;    /* the first index at which the new level keeps failed jobs */
     struct job_log jobs;
     /* The subscription was deleted and recreated under the same name, because requests were reordered. Until

@@ -71,6 +71,7 @@ static void free_log(struct log *l) {
     free(l->offsets);
     free(l->leaders);
     free(l->dead_letters);
+    free(l->letter_sizes);
 }
 
 void checker_free(struct checker *c) {

@@ -166,6 +166,7 @@
     X(refused_unbound)                                                                                       \
     X(ids_known)                                                                                             \
     X(routed_dead_letters)                                                                                   \
+    X(aside_overflows)                                                                                       \
     X(letters_aside)                                                                                         \
     X(late_requests)                                                                                         \
     X(vhost_limits)                                                                                          \

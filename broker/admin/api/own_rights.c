@@ -26,6 +26,16 @@ static json_t *hosts_to_create_in(const struct call *c, mr_error *error) {
     return json_pack("{s:o}", "creates_in", names);
 }
 
+static bool is_aside(mr_client *client, const char *mailbox) {
+    const mr_resolved *found;
+    if (!route_is_aside(mailbox, NULL) ||
+        mr_mailbox_resolve(client, mailbox, list_budget_ms(), &found, NULL) != MR_OK)
+        return false;
+    bool result = found->settings && internal_in_force(found->declared).aside;
+    mr_info_free(found);
+    return result;
+}
+
 /* These two also need a right on their target. */
 static void add_moves(mr_client *client, struct user_object mailbox, json_t *may) {
     char queue[ROUTE_NAME_BYTES], address[ROUTE_ADDRESS_BYTES];
@@ -38,7 +48,7 @@ static void add_moves(mr_client *client, struct user_object mailbox, json_t *may
         json_is_true(json_object_get(may, "drain")) && access_on(client, MAY_FEED, aside) == ANSWER_YES;
     /* a permission allows publishing to all queues of a host, or to none */
     bool has_target = json_is_true(json_object_get(may, "publish")) || !access_of(client).imported;
-    json_object_set_new(may, "set_aside", json_boolean(sets_aside));
+    json_object_set_new(may, "set_aside", json_boolean(sets_aside && !is_aside(client, mailbox.stored)));
     json_object_set_new(may, "redrive",
                         json_boolean(has_target && json_is_true(json_object_get(may, "consume"))));
 }

@@ -254,7 +254,7 @@ static const char *exceeded_limit(const struct mailbox_usage *t) {
         const struct amount all = demand(t, i);
         bool grows = arriving(t, i).messages || (t->has_live && t->added[i].later.messages);
         uint64_t retained = t->live[i].retained.bytes, more = t->added[i].retained.bytes;
-        uint64_t bytes = s->limit_ready ? all.bodies : all.bytes;
+        uint64_t bytes = s->limit_ready || s->aside ? all.bodies : all.bytes;
         if (s->retain_bytes && (retained || t->is_estimated) && more && retained + more > s->retain_bytes)
             return "retain";
         if (!settings_drop_oldest(s) || !grows)

@@ -55,7 +55,7 @@ const mr_mailbox_info *aside_find(struct cluster_view *v, const mr_mailbox_info 
     char queue[ROUTE_NAME_BYTES], address[ROUTE_ADDRESS_BYTES];
     if (s.aside || s.aside_taken)
         return NULL;
-    if (!aside_is_wanted(&s) || !aside_name(m->name, address))
+    if (!aside_name_is_claimed(&s, STORED_FOLLOWING_ASIDES) || !aside_name(m->name, address))
         route_aside(m->name, s.declared_name, queue, address);
     const struct view_mailbox *found = view_show(v, address, error);
     return found ? found->info : NULL;

@@ -83,7 +83,7 @@ class Keeping(Steps):
 
     def test_a_full_aside_drops_its_oldest(self):
         self.do('mailbox create @ --max-bytes 2KiB')
-        for letter, size in ('a', 700), ('b', 700), ('c', 700), ('d', 1900):  # the last exceeds it with its headers
+        for letter, size in ('a', 700), ('b', 700), ('c', 700), ('d', 1900):
             self.give_up(self.name, letter * size)
             until(lambda: self.bodies(self.aside)[-1:] == [letter * size], 'the newest letter')
         self.assertEqual(len(self.bodies(self.aside)), 1)
@@ -136,16 +136,22 @@ class Keeping(Steps):
 class Hosts(Steps):
     shared = dict()
 
-    def test_asides_count_as_queues_only_without_their_mailboxes(self):
+    def test_asides_count_as_queues_only_beyond_their_allowance(self):
         self.do('vhost create one --max-queues 2', 'mailbox create vh.one.a')
         self.give_up('vh.one.a', 'job')
         self.expect('vh.one.a.aside', ['job'])
         self.do('mailbox create vh.one.b', 'publish vh.one.b job', 'mailbox set-aside vh.one.b --offset 0')
         self.cluster.restart()
-        self.do('mailbox delete vh.one.b')
-        self.assertIn('max-queues', self.do('mailbox create vh.one.c', check=False).stderr)
-        self.do('mailbox create vh.one.b', 'mailbox delete vh.one.b', 'mailbox delete vh.one.b.aside',
-                'mailbox create vh.one.c')
+        self.do('mailbox delete vh.one.a', 'mailbox delete vh.one.b', 'mailbox create vh.one.c',
+                'mailbox create vh.one.d')
+        self.assertIn('max-queues', self.do('mailbox create vh.one.a', check=False).stderr)
+        self.give_up('vh.one.d', 'job')
+        self.expect('vh.one.d.aside', ['job'])
+        self.do('mailbox delete vh.one.d')
+        self.assertIn('asides of deleted mailboxes', self.do('mailbox create vh.one.e', check=False).stderr)
+        self.do('mailbox create vh.one.d', 'mailbox delete vh.one.d', 'mailbox delete vh.one.b.aside',
+                'mailbox create vh.one.e')
+        self.assertEqual([self.bodies(f'vh.one.{name}.aside') for name in 'ad'], [['job'], ['job']])
 
     def test_asides_make_room_for_publishers(self):
         for host, limit in ('counted', '--max-messages 100'), ('weighed', '--max-bytes 140KiB'):
@@ -287,6 +293,19 @@ class Rights(Steps):
         self.assertIn('q.*', self.do('mailbox update q.a.aside --max-bytes 2MiB', user=user, check=False).stderr)
         self.assertIn('q.*', self.define('q.c.aside', user, aside=True))
         self.do('mailbox delete q.a', 'mailbox create q.a --max-bytes 1MiB', user=user)
+
+    def test_the_asides_of_deleted_mailboxes_have_a_quota_of_their_own(self):
+        for prefix, quota in ('counted', '--max-mailboxes 1'), ('sized', '--max-bytes 1MiB'):
+            user = self.cluster.user(prefix, f'--manage {prefix}.* {quota}')
+            for name in f'{prefix}.a', f'{prefix}.b':
+                self.do(f'mailbox create {name} --max-bytes 1MiB', user=user)
+                self.do(f'subscription create {name} audit')
+                self.give_up(name, 'job')
+                self.expect(f'{name}.aside', ['job'])
+                self.do(f'mailbox delete {name}')
+            refusal = self.do(f'mailbox create {prefix}.c --max-bytes 1MiB', user=user, check=False).stderr
+            self.assertIn('asides of deleted mailboxes', refusal)
+            self.do(f'mailbox create {prefix}.b --max-bytes 1MiB', user=user)
 
 
 class Copies(Steps):

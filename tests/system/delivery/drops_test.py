@@ -27,8 +27,9 @@ def findings(cluster, mailbox, **options):
 
 
 def create_dropping(cluster, mailbox, **settings):
-    """Creates a mailbox that has no aside, as one that a program has declared over AMQP."""
-    entry = {key.replace('_', '-'): value for key, value in dict(settings, limit_ready=True).items()}
+    """Creates a mailbox that has no aside: an aside if the name allows that, or else one with durability none."""
+    kind = dict(aside=True, ttl='1d') if mailbox.endswith('.aside') else dict(durability='none')
+    entry = {key.replace('_', '-'): value for key, value in dict(settings, **kind).items()}
     cluster.cli('definitions apply -', input=json.dumps({'mailboxes': {mailbox: entry}}))
 
 
@@ -188,12 +189,13 @@ class Failovers(harness.Case):
 
     def led(self, prefix, options):
         for i in range(20):
+            name = f'{prefix}{i}' if options else f'{prefix}{i}.aside'
             if options:
-                self.do(f'mailbox create {prefix}{i} {options}')
+                self.do(f'mailbox create {name} {options}')
             else:
-                create_dropping(self.cluster, f'{prefix}{i}', max_deliveries=1)
-            if self.cluster.leader(f'{prefix}{i}') is self.leader:
-                return f'{prefix}{i}'
+                create_dropping(self.cluster, name, max_deliveries=1)
+            if self.cluster.leader(name) is self.leader:
+                return name
         self.fail(f'{self.leader} got no mailbox')
 
     def expect_traces(self):
