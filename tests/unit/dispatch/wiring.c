@@ -488,6 +488,7 @@ void wiring_open(const struct pool *pool, unsigned dispatch, void (*deliver)(con
         o.settings.max_deliveries = pool->max_deliveries;
         o.settings.aside = true; /* so that a failed job is dropped, and needs no further mailbox */
         net->leaders[i].box = mailbox_new(&o);
+        mailbox_use_level(net->leaders[i].box, RELEASE_LEVEL);
         net->leaders[i].turn_at = USEC_NEVER;
         mailbox_use_level(net->leaders[i].box, RELEASE_LEVEL);
         lead(i);

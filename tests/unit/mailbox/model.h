@@ -24,6 +24,7 @@ enum model_state { M_OPEN, M_ACKED, M_DEAD, M_EXPIRED, M_DROPPED, M_PURGED, M_AB
 struct model_message {
     enum model_state state;
     bool dying;
+    bool is_history; /* no other subscription waited for it when this one began, so no limit takes it */
     uint32_t number, attempts;
     int64_t due;
     /* known only to the leader, lost with it */

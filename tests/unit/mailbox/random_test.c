@@ -109,7 +109,9 @@ static int client_of(const struct consumer_id *id) {
 
 static struct mailbox *make(const struct sim *s) {
     /* The model has no merged batches, and no backlog here reaches this step. */
-    return mailbox_new(&(struct mailbox_options){.id = 3, .settings = s->settings, .step = 1 << 20});
+    struct mailbox *m = mailbox_new(&(struct mailbox_options){.id = 3, .settings = s->settings, .step = 1 << 20});
+    mailbox_use_level(m, RELEASE_LEVEL);
+    return m;
 }
 
 /* ---- effects ---- */
