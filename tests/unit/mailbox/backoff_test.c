@@ -51,6 +51,35 @@ STORY(backoff, the_first_retry_is_prompt_and_the_wait_doubles_up_to_30_s, WITH(0
     fails(w, 70, 30000);
 }
 
+/* Fails the job whenever it arrives. Returns the time from the last attempt to the expiry. */
+static usec_t unused_life(struct world *w, usec_t ttl, int attempts_max) {
+    usec_t end = w->now + ttl, last = 0;
+    for (uint32_t number = 0; w->now < end; world_wait(w, 5 * USEC_MS)) {
+        if (!world_stats(w).leased)
+            continue;
+        last = w->now;
+        world_settle(w, 'A', SETTLE_NACK, 0, 1, number++);
+        cr_assert(le(int, (int)number, attempts_max));
+    }
+    return end - last;
+}
+
+STORY(backoff, it_ends_within_the_ttl_of_the_mailbox, WITH(.ttl = 25 * USEC_S)) {
+    cr_expect(lt(i64, unused_life(w, 25 * USEC_S, 25), 50 * USEC_MS));
+}
+
+STORY(backoff, it_ends_within_the_ttl_of_the_message, JOBS(.level = RELEASE_LEVEL)) {
+    struct consumer_id id = world_consumer('A');
+    PUBLISH(w, {.ttl = 5 * USEC_S});
+    world_attach(w, 'A', CREDIT);
+    mailbox_lend_terms(w->leader, &id, "default", LEND_KEEP, w->now, &w->fx);
+    cr_expect(lt(i64, unused_life(w, 5 * USEC_S, 20), 50 * USEC_MS));
+}
+
+STORY(backoff, a_named_one_ignores_the_ttl, WITH(.ttl = 5 * USEC_S, .retry_min = 4 * USEC_S, .retry_max = 4 * USEC_S)) {
+    fails(w, 1, 4000);
+}
+
 STORY(backoff, a_quorum_queue_begins_after_20_returns, WITH(.limit_ready = true, .quorum = true)) {
     fails(w, 20, 0);
     fails(w, 1, 100);
