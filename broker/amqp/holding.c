@@ -19,6 +19,7 @@
 #include "base/log.h"
 #include "base/minmax.h"
 #include "base/xalloc.h"
+#include "model/vhosts.h"
 
 #define LOOK_USEC   (250 * USEC_MS)
 #define EXTEND_USEC (50 * USEC_MS) /* between two visits to all consumers of a connection */
@@ -139,6 +140,13 @@ static void report_drop(const struct connection *c, const mr_error *error) {
               c->stream.peer, error->text);
 }
 
+/* Neither a nack nor a publish without confirms can tell the client why. */
+static void report_absent_host(const struct connection *c, const mr_error *error) {
+    if (error && vhost_is_said_absent(error->code, error->text))
+        log_event(LOG_WARN, EVENT_NAME_MISMATCH, c->host->prefix,
+                  "refused a message of user '%s' from %s: %s", c->user, c->stream.peer, error->text);
+}
+
 void connection_report_unread(const struct connection *c, size_t messages) {
     if (!messages)
         return;
@@ -189,6 +197,7 @@ static void on_decided(struct loop_event *event) {
         note_timeout(c);
     if (transit_dropped(t) || (timed_out && t->unconfirmed) || is_lost_after_waiting(t))
         report_drop(c, t->error);
+    report_absent_host(c, t->error);
     t->decided(t);
     connection_dirty(c);
     connection_drop(c);
@@ -227,8 +236,10 @@ int transit_publish(struct connection *c, struct transit *t, struct destination 
     h->account.is_unconfirmed = t->unconfirmed;
     int code = proxy_publish(c->client, &h->account, to.exchange, to.name, message, publish_deadline(c),
                              post_decided, t, &t->held, error);
-    if (code != MR_OK)
+    if (code != MR_OK) {
+        report_absent_host(c, error);
         return code;
+    }
     listing_count_publish(c, to, message->payload_size);
     connection_keep(c);
     t->bytes = bytes + TRANSIT_BYTES;

@@ -55,6 +55,7 @@ struct metadata_mailbox {
     struct metadata_subscription *subscriptions; /* by name */
     uint64_t operation; /* index of the command that last changed the number of replicas; 0: none */
     bool used;          /* auto-delete: it has had a consumer */
+    uint64_t lingering; /* see model/lingering.h */
     struct owner_run owner_run;
 };
 

@@ -17,6 +17,9 @@
 #include "base/xalloc.h"
 #include "cluster/metadata_private.h"
 
+/* The flags of a mailbox. From STORED_LINGERING on, the number of its lingering may follow them. */
+enum { MAILBOX_FLAG_USED = 1, MAILBOX_FLAG_HAS_LINGERED = 2 };
+
 static uint8_t format_of(const struct metadata *m) {
     if (m->level >= STORED_VHOST_RECORDS)
         return METADATA_FORMAT;
@@ -49,7 +52,9 @@ static void mailbox_encode(const struct metadata *m, const struct metadata_mailb
     if (format > 2)
         encode_varint(e, b->operation);
     if (format > 6)
-        encode_u8(e, b->used);
+        encode_u8(e, (b->used ? MAILBOX_FLAG_USED : 0) | (b->lingering ? MAILBOX_FLAG_HAS_LINGERED : 0));
+    if (b->lingering)
+        encode_varint(e, b->lingering);
     if (metadata_keeps_owner_run(m, b))
         owner_run_encode(b->owner_run, e);
     if (format > 8)
@@ -196,7 +201,10 @@ static bool restore_mailbox(struct metadata *m, uint8_t format, struct decoder *
         b->subscriptions[i].paused = format > 6 && decode_u8(d);
     }
     b->operation = restore_operation(format, d);
-    b->used = format > 6 && decode_u8(d);
+    uint8_t flags = format > 6 ? decode_u8(d) : 0;
+    b->used = flags & MAILBOX_FLAG_USED;
+    if (flags & MAILBOX_FLAG_HAS_LINGERED && m->level >= STORED_LINGERING)
+        b->lingering = decode_varint(d);
     if (metadata_keeps_owner_run(m, b))
         b->owner_run = owner_run_decode(d);
     return (format < 9 || restore_declaration(d, b)) && !d->failed && b->id < m->next_mailbox;

@@ -48,6 +48,13 @@ static int find_escaped(mr_client *client, const struct queue_names *names, int6
     return code == MR_ENOTFOUND || code == MR_EDENIED ? MR_OK : code;
 }
 
+static bool lacks_vhost(mr_client *client, const char *vhost, int64_t timeout_ms) {
+    const mr_vhost_list *list = NULL;
+    int code = mr_vhosts(client, vhost, timeout_ms, &list, NULL);
+    mr_info_free(list);
+    return code == MR_ENOTFOUND;
+}
+
 int declared_find_mailbox(mr_client *client, const char *vhost, const char *typed, bool may_be_missing,
                           int64_t timeout_ms, struct found_mailbox *out, mr_error *error) {
     char prefix[ROUTE_PREFIX_BYTES], address[ROUTE_ADDRESS_BYTES];
@@ -82,8 +89,8 @@ int declared_find_mailbox(mr_client *client, const char *vhost, const char *type
     else if (!declared_in_vhost(vhost, r->mailbox))
         code = fail(error, MR_EINVALID, "mailbox '%s' is not in virtual host '%.60s'", r->mailbox, vhost);
     else if (!r->settings && !may_be_missing)
-        code =
-            fail(error, MR_ENOTFOUND, "queue '%.130s' does not exist in virtual host '%.70s'", typed, vhost);
+        code = fail(error, MR_ENOTFOUND, "queue '%.110s' does not exist in virtual host '%.70s'%s", typed,
+                    vhost, lacks_vhost(client, vhost, timeout_ms) ? ", which does not exist" : "");
     mr_info_free(r);
     return code;
 }

@@ -238,3 +238,22 @@ void vhosts_free(struct vhosts *all) {
     avl_clear(&all->by_prefix, release);
     *all = (struct vhosts){0};
 }
+
+/* ---- hosts that do not exist ---- */
+
+#define TEXT_ABSENT "virtual host '"
+
+void vhost_absence(const char *stored_name, char out[NAME_BYTES_MAX + 1]) {
+    snprintf(out, NAME_BYTES_MAX + 1, "%.*s" VHOST_ABSENCE, (int)route_prefix_size(stored_name), stored_name);
+}
+
+void vhost_say_absent(const char *stored_name, char text[ERR_DETAIL_BYTES]) {
+    char name[ROUTE_NAME_BYTES];
+    route_vhost(stored_name, name);
+    snprintf(text, ERR_DETAIL_BYTES,
+             TEXT_ABSENT "%.120s' not found: it does not exist until something is declared in it", name);
+}
+
+bool vhost_is_said_absent(int code, const char *text) {
+    return code == ERR_NOT_FOUND && strncmp(text, TEXT_ABSENT, strlen(TEXT_ABSENT)) == 0;
+}

@@ -16,8 +16,10 @@ enum {
 };
 
 /* In data and backups of release 0.3, an internal exchange of this name stands for an empty host. */
-#define VHOST_MARKER             "mailroom.vhost"
-#define VHOST_UNLIMITED          UINT64_MAX /* a limit of 0 allows nothing */
+#define VHOST_MARKER    "mailroom.vhost"
+#define VHOST_UNLIMITED UINT64_MAX /* a limit of 0 allows nothing */
+/* A client's table of exchanges has this one for as long as its virtual host does not exist. */
+#define VHOST_ABSENCE            "amq.absent"
 #define TEXT_NO_VHOST            "virtual host '%.200s' not found"
 #define TEXT_DEFAULT_VHOST_STAYS "the virtual host '/' cannot be deleted"
 
@@ -103,5 +105,11 @@ void vhosts_encode(const struct vhosts *all, struct encoder *e);
 /* Adds to *out, which must be freed in any case. */
 bool vhosts_decode(struct decoder *d, struct vhosts *out);
 void vhosts_free(struct vhosts *all);
+
+/* The stored name of VHOST_ABSENCE in the host of this stored name. */
+void vhost_absence(const char *stored_name, char out[NAME_BYTES_MAX + 1]);
+/* The text of ERR_NOT_FOUND for a publish into a host that does not exist, and the test for that text. */
+void vhost_say_absent(const char *stored_name, char text[ERR_DETAIL_BYTES]);
+bool vhost_is_said_absent(int code, const char *text);
 
 #endif

@@ -104,4 +104,5 @@ void fuzz_seeds(void) {
     seed_command(&(struct command){.type = COMMAND_COPIES, .copies = {1, &copy}});
     for (enum command_type type = COMMAND_SITE_NAME; type <= COMMAND_SITE_SWITCHED; type++)
         seed_command(&(struct command){.type = type, .site.name = "west"});
+    seed_command(&(struct command){.type = COMMAND_MAILBOX_LINGERING, .lifetime = {1, 1, .lingering = 1}});
 }

@@ -5,6 +5,7 @@
  *
  *   stored                                    ack
  *   no queue, or no binding matches           ack; with `mandatory`, after a return with 312
+ *   the virtual host does not exist           the same, but nack
  *   a mailbox is full by its own limit        nack
  *   no exchange, not allowed, or invalid      the channel is closed with the reason
  *
@@ -22,6 +23,7 @@
 #include "base/xalloc.h"
 #include "front/access.h"
 #include "model/permissions.h"
+#include "model/vhosts.h"
 
 #define UNCOMMITTED_BYTES_MAX (16 * MIB) /* per connection; the last message may exceed it */
 enum { ARRIVING_MESSAGES_MAX = 32 /* bounds the bytes of incomplete messages, in units of limits.message */ };
@@ -77,9 +79,23 @@ static void publication_free(struct publication *m) {
 
 /* ---- results ---- */
 
+static bool lacks_host(const struct publication *m) {
+    const mr_error *error = m->transit.error;
+    return error && vhost_is_said_absent(error->code, error->text);
+}
+
 static bool is_unroutable(const struct publication *m) {
     const mr_error *error = m->transit.error;
+    if (lacks_host(m))
+        return !m->exchange[0] || exchange_is_predeclared(m->exchange, NULL);
     return error && (error->code == MR_ENOROUTE || (error->code == MR_ENOTFOUND && !m->exchange[0]));
+}
+
+/* A publisher may start before its consumers have created the virtual host, so its channel stays open. */
+static bool is_accepted(const struct publication *m) {
+    if (lacks_host(m) && !m->transit.unconfirmed)
+        return false;
+    return !m->transit.error || is_unroutable(m);
 }
 
 static void decide(struct publication *m) {
@@ -141,14 +157,17 @@ static void send_refusal(struct channel *ch, const struct publication *m, struct
     amqp_basic_nack_t nack = {.delivery_tag = m->number};
     bool wrong = error->code == MR_EDENIED || error->code == MR_EINVALID || error->code == MR_EVERSION ||
                  error->code == MR_ETOOLARGE;
-    if (error->code != MR_ENOTFOUND && !wrong && m->number) {
+    bool lacks_exchange = error->code == MR_ENOTFOUND && !is_unroutable(m);
+    if (!lacks_exchange && !wrong && m->number) {
         channel_send(ch, AMQP_BASIC_NACK_METHOD, &nack);
         return;
     }
     abandon_from(ch, later);
-    if (error->code == MR_ENOTFOUND)
-        channel_fail(ch, AMQP_NOT_FOUND, AMQP_BASIC_PUBLISH_METHOD, "no exchange '%s' in vhost '%s'",
-                     m->exchange, ch->all->connection->vhost);
+    if (lacks_exchange)
+        channel_fail(ch, AMQP_NOT_FOUND, AMQP_BASIC_PUBLISH_METHOD, "no exchange '%s' in vhost '%s'%s",
+                     m->exchange, ch->all->connection->vhost, lacks_host(m) ? ", which does not exist" : "");
+    else if (lacks_host(m))
+        channel_fail(ch, AMQP_NOT_FOUND, AMQP_TX_COMMIT_METHOD, "%s", error->text);
     else if (error->code == MR_EDENIED && is_internal(ch->all, m->exchange))
         channel_fail(ch, AMQP_ACCESS_REFUSED, AMQP_BASIC_PUBLISH_METHOD,
                      "cannot publish to internal exchange '%s' in vhost '%s'", m->exchange,
@@ -187,7 +206,7 @@ void basic_publish_turn(struct channel *ch) {
         next = m->next;
         if (!m->done)
             continue;
-        bool oldest = m == ch->publications, accepted = !m->transit.error || is_unroutable(m);
+        bool oldest = m == ch->publications, accepted = is_accepted(m);
         DL_DELETE(ch->publications, m);
         ch->publications_count--;
         ch->decided--;

@@ -78,7 +78,7 @@ static Mr__PartitionRecord *record_of(struct controller *c, uint64_t partition) 
                 .current = set_of(c, &r->current), .previous = set_of(c, &r->previous),
                 .learners = set_of(c, &r->learners), .standby = r->standby, .standby_since = r->standby_since,
                 .promoted_epoch = r->promoted_epoch, .generation = r->generation,
-                .crash_number = p->crash_number,
+                .crash_number = p->crash_number, .lingering = b->lingering,
                 .optional_learners = r->learners.count && claims_are_optional(c->metadata, p));
 }
 

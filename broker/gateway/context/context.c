@@ -59,3 +59,8 @@ void on_ping(void *ctx, struct link *link, const void *header, struct body *body
     pong.sent_at = m->sent_at;
     frame_send_pong(link, &pong, NULL, 0);
 }
+
+bool gateway_has_host(const struct gateway *g, const char *stored_name) {
+    const struct vhost *host = vhosts_find(&g->vhosts, stored_name);
+    return host ? !host->deleting : !route_prefix_size(stored_name);
+}

@@ -15,6 +15,7 @@
 #include "base/check.h"
 #include "base/level.h"
 #include "gateway/core/map.h"
+#include "model/vhosts.h"
 #include "wire/frames.h"
 #include "wire/hello.h"
 #include "wire/link.h"
@@ -98,6 +99,7 @@ struct gateway {
 
     /* The cluster, as gateway/map_updates.c has learned it. */
     struct map map;
+    struct vhosts vhosts;
     struct site site;
     uint64_t cluster_id; /* 0: unknown */
     usec_t lease_until;  /* of this node's metadata */
@@ -126,5 +128,9 @@ void site_linger(struct gateway *g, usec_t until);
 bool site_uses_node(const struct gateway *g, const char *node);
 
 /* Replies to a Ping on any link. */
-void on_ping(void *ctx, struct link *link, const void *header, struct body *body);
+void on_ping(
+    void *ctx, struct link *link, const void *header,
+    struct body *body); /* The virtual host of this mailbox or exchange exists, and is not being deleted. */
+bool gateway_has_host(const struct gateway *g, const char *stored_name);
+
 #endif

@@ -11,6 +11,8 @@
  * may publish leads there. The user gets only its bindings to mailboxes that the user may publish to. If
  * there are none, or if a message could match one of them and a withheld one too, the user gets none. Such
  * exchanges all look alike, also missing ones.
+ *
+ * With an exchange of a virtual host, a view watches that host's VHOST_ABSENCE (model/vhosts.h).
  */
 #include "gateway/routes/views.h"
 
@@ -48,6 +50,7 @@ struct watch {
     bool asked;
     bool may_publish; /* as of its last update */
     bool open;        /* all its mailboxes are named */
+    bool was_absent;  /* of a VHOST_ABSENCE, as of its last update */
     bool outdated;
     struct watch *prev, *next; /* in view.outdated, or else in watched.current */
     UT_hash_handle hh;         /* in view.watches */
@@ -196,6 +199,14 @@ void views_edit(struct gateway *g, const struct exchange_change *edit, void (*ou
     outdate_all(of, outdated);
 }
 
+void views_outdate_host(struct gateway *g, const char *prefix, void (*outdated)(struct view *v)) {
+    char name[NAME_BYTES_MAX + 1];
+    struct watched *of;
+    vhost_absence(prefix, name);
+    HASH_FIND_STR(g->routes->watched, name, of);
+    outdate_all(of, outdated);
+}
+
 /* ---- updates ---- */
 
 static void lead_to(const struct watch *from, const char *name) {
@@ -329,6 +340,24 @@ static size_t missing_bytes(const struct watch *w) {
                                           : log_end(w->of) - w->position;
 }
 
+/* Watches whether the exchange's host exists. True: this is that watch itself, and the update has its state.
+ */
+static bool add_absence(struct watch *w) {
+    const struct session *s = w->view->session;
+    struct exchange_change edit = {.type = EXCHANGE_FANOUT, .internal = true};
+    if (!route_prefix_size(w->of->name))
+        return false;
+    vhost_absence(w->of->name, edit.exchange);
+    if (watch_of(w->view, edit.exchange) != w)
+        return false;
+    bool is_absent = !gateway_has_host(s->gateway, edit.exchange) && rights_see_host_of(s, edit.exchange);
+    edit.action = is_absent ? EXCHANGE_CREATE : EXCHANGE_DELETE;
+    if (is_absent || w->was_absent)
+        exchange_edit_encode(&edit, &w->view->update);
+    w->was_absent = is_absent;
+    return true;
+}
+
 bool view_update(struct view *v, bool only_small) {
     if (!v->replaces && HASH_COUNT(v->watches) - v->asked > 2 * v->led_to + LED_TO_SLACK)
         view_restart(v);
@@ -345,7 +374,7 @@ bool view_update(struct view *v, bool only_small) {
         DL_APPEND(w->of->current, w);
         w->outdated = false;
         w->position = log_end(w->of);
-        if (is_bare)
+        if (is_bare || add_absence(w))
             continue;
         if (!w->open && !rights_see_host_of(v->session, w->of->name))
             add_closed(w);

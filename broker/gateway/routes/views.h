@@ -39,5 +39,7 @@ bool view_update(struct view *v, bool only_small);
 /* The gateway's table has had this edit. Calls `outdated` for the views that had all earlier edits of that
  * exchange. */
 void views_edit(struct gateway *g, const struct exchange_change *edit, void (*outdated)(struct view *v));
+/* The same for a virtual host that begins or ends. */
+void views_outdate_host(struct gateway *g, const char *prefix, void (*outdated)(struct view *v));
 
 #endif

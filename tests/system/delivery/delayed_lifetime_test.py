@@ -5,6 +5,7 @@ import json
 import signal
 
 import pika
+import proton
 
 import harness
 from harness import bodies, until
@@ -44,9 +45,22 @@ class Delayed(harness.Case):
     def stored(self):
         return sum(p['messages'] for p in self.cluster.json('mailbox show', self.name)['partitions'])
 
+    def is_returned(self, exchange='', **properties):
+        try:
+            self.publisher.basic_publish(exchange, self.name, 'dropped', pika.BasicProperties(**properties), True)
+        except pika.exceptions.UnroutableError:
+            return True
+        return False
+
     def await_lingering(self):
-        self.publisher.basic_publish('', self.name, 'dropped')
-        until(lambda: not self.stored(), 'the drop of a ready message')
+        until(self.is_returned, 'the return of a message')
+        until(lambda: not self.stored(), 'the drop of the ready messages')
+
+    def linger(self, delay=HOUR_MS):
+        channel, _ = self.worker(auto_delete=True)
+        self.delay(delay)
+        channel.connection.close()
+        self.await_lingering()
 
     def await_end(self, queue):
         until(lambda: queue not in names(self.cluster), f'the end of {queue}')
@@ -96,30 +110,44 @@ class Delayed(harness.Case):
         until(lambda: self.stored() == 2, 'the delayed message')
         self.assertEqual(bodies(self.cluster.consume(self.name, 2)), ['kept', 'later'])
 
-    def expect_kept_while_it_lingers(self, publish):
-        channel, _ = self.worker(auto_delete=True)
-        self.delay(HOUR_MS)
-        channel.connection.close()
-        self.await_lingering()
-        publish()
-        self.delay(2000)
-        until(lambda: self.stored() == 2, 'the delayed message')
-        self.assertEqual(bodies(self.cluster.consume(self.name, 2)), ['kept', 'later'])
-        self.await_lingering()
+    def test_a_queue_that_lingers_is_unbound(self):
+        self.linger()
+        self.assertTrue(self.is_returned(self.name))
+        self.assertTrue(self.is_returned(self.name, headers={'x-delay': 2 * HOUR_MS}))
+        for options in '', '--delay 2h':
+            self.assertIn('the end of its lifetime', self.do(f'publish @ refused {options}', check=False).stderr)
+        connection = self.node.proton()
+        self.addCleanup(connection.close)
+        sent = connection.create_sender(f'/exchanges/{self.name}').send(proton.Message('x'), error_states=[])
+        self.assertEqual(sent.remote_state, proton.Delivery.RELEASED)
+        self.assertEqual(self.stored(), 0)
 
-    def test_a_native_publish_is_kept(self):
-        self.expect_kept_while_it_lingers(lambda: self.do('publish @ kept'))
+    def test_the_alternate_exchange_gets_the_message(self):
+        rest, guarded = f'{self.name}.rest', f'{self.name}.guarded'
+        self.publisher.exchange_declare(rest, 'fanout')
+        self.publisher.queue_declare(rest, durable=True)
+        self.publisher.queue_bind(rest, rest)
+        self.publisher.exchange_declare(guarded, 'fanout', arguments={'alternate-exchange': rest})
+        self.linger()
+        self.publisher.queue_bind(self.name, guarded)
+        self.publisher.basic_publish(guarded, '', 'caught', mandatory=True)
+        self.assertEqual(bodies(self.cluster.consume(rest, 1)), ['caught'])
 
-    def test_a_mandatory_publish_is_kept(self):
-        self.expect_kept_while_it_lingers(lambda: self.publisher.basic_publish(self.name, '', 'kept', mandatory=True))
+    def test_a_dead_letter_waits_for_the_worker(self):
+        self.linger()
+        source = f'{self.name}.source'
+        self.publisher.queue_declare(source, durable=True,
+                                     arguments={'x-dead-letter-exchange': self.name, 'x-message-ttl': 1})
+        self.publisher.basic_publish('', source, 'letter')
+        until(lambda: 'NO_ROUTE' in self.cluster.cli('--json mailbox show', source).stdout, 'the refusal')
+        self.assertEqual(bodies(self.cluster.consume(self.name, 1)), ['letter'])
 
-    def test_a_publish_that_an_alternate_would_have_caught_is_kept(self):
-        def publish():
-            guarded = f'{self.name}.guarded'
-            self.publisher.exchange_declare(guarded, 'fanout', arguments={'alternate-exchange': 'amq.fanout'})
-            self.publisher.queue_bind(self.name, guarded)
-            self.publisher.basic_publish(guarded, '', 'kept')
-        self.expect_kept_while_it_lingers(publish)
+    def test_messages_that_become_due_wait_for_the_worker(self):
+        self.linger()
+        self.delay(1, 'first')
+        self.delay(2500, 'second')
+        until(lambda: self.stored() == 2, 'both messages')
+        self.assertEqual(bodies(self.cluster.consume(self.name, 2)), ['first', 'second'])
 
     def test_only_a_queue_that_lingers_accepts_other_arguments(self):
         other = dict(auto_delete=True, arguments={'x-max-length': 5})
@@ -200,6 +228,45 @@ class Partitions(harness.Case):
         self.schedule('7s')
         self.outlast_expiry()
         until(has_ended, 'the end')
+
+    def refusals(self):
+        """Publishes to each partition, and returns the share of refusals."""
+        keys = 'abcdef'
+        return sum('no route' in self.do(f'publish @ x --key {key}', check=False).stderr for key in keys) / len(keys)
+
+    def test_all_partitions_refuse_also_after_failovers_until_a_program_returns(self):
+        def connect():
+            channel = self.cluster['n1'].pika().channel()
+            channel.confirm_delivery()
+            return channel
+
+        def consume():
+            return channel.basic_consume(self.name, lambda *_: None)
+
+        def linger():
+            channel.basic_cancel(consume())
+            until(lambda: self.refusals() == 1, 'the lingering')
+
+        def expect_stored():
+            for _ in range(12):
+                channel.basic_publish('', self.name, 'stored', mandatory=True)
+
+        create = 'mailbox create @ --partitions 3 --auto-delete'
+        self.do(create, 'publish @ later --key a --delay 1h')
+        channel = connect()
+        linger()
+        for node in self.cluster.nodes:
+            node.restart()
+            self.cluster.wait()
+        self.assertEqual(self.refusals(), 1)
+        channel = connect()
+        for come_back in (lambda: channel.queue_declare(self.name, durable=True, auto_delete=True),
+                          lambda: self.do(create)):
+            come_back()
+            expect_stored()
+            linger()
+        consume()
+        expect_stored()
 
 
 if __name__ == '__main__':

@@ -669,6 +669,33 @@ STORY(metadata, a_lifetime_ends_only_that_mailbox_in_that_epoch, formed(3)) {
     cr_expect_eq(metadata_mailboxes_count(m), 1);
 }
 
+STORY(metadata, the_leader_records_a_lingering_and_a_creation_ends_it, metadata_new()) {
+    struct placing p = fixture_placing(3, three);
+    struct metadata_changes changes = {0};
+    struct encoder e = {0};
+    struct mailbox_settings s;
+    settings_default(&s);
+    s.auto_delete = true;
+    fixture_form_at(m, 3, 2, RELEASE_LEVEL);
+    uint64_t id = fixture_create(m, "a", &s, &p, 1).id;
+    struct command linger = {.type = COMMAND_MAILBOX_LINGERING, .lifetime = {id, .epoch = 2, .lingering = 1}};
+    fixture_apply(m, &(struct command){.type = COMMAND_MAILBOX_USED, .lifetime.mailbox = id}, NULL);
+    cr_expect_eq(fixture_apply(m, &linger, NULL).code, ERR_STALE);
+    linger.lifetime.epoch = 1;
+    cr_expect_eq(fixture_apply(m, &linger, NULL).code, ERR_OK);
+    metadata_encode(m, &e);
+    struct decoder d = decoder_of(e.data, e.size);
+    cr_assert(metadata_restore(m, &d, &changes));
+    cr_expect_eq(metadata_mailbox(m, id)->lingering, 1);
+    cr_expect(metadata_mailbox(m, id)->used);
+    fixture_create(m, "a", &s, &p, 1);
+    fixture_apply(m, &linger, NULL); /* a late copy */
+    cr_expect_eq(metadata_mailbox(m, id)->lingering, 2);
+    cr_expect_not(metadata_mailbox(m, id)->used);
+    metadata_changes_free(&changes);
+    encoder_free(&e);
+}
+
 STORY(metadata, a_checkpoint_keeps_pauses_use_and_the_age_of_users, metadata_new()) {
     struct placing p = fixture_placing(3, three);
     const struct command commands[] = {

@@ -68,7 +68,7 @@ STORY(backoff, it_ends_within_the_ttl_of_the_mailbox, WITH(.ttl = 25 * USEC_S)) 
     cr_expect(lt(i64, unused_life(w, 25 * USEC_S, 25), 50 * USEC_MS));
 }
 
-STORY(backoff, it_ends_within_the_ttl_of_the_message, JOBS(.level = RELEASE_LEVEL)) {
+STORY(backoff, it_ends_within_the_ttl_of_the_message, JOBS()) {
     struct consumer_id id = world_consumer('A');
     PUBLISH(w, {.ttl = 5 * USEC_S});
     world_attach(w, 'A', CREDIT);
@@ -76,7 +76,8 @@ STORY(backoff, it_ends_within_the_ttl_of_the_message, JOBS(.level = RELEASE_LEVE
     cr_expect(lt(i64, unused_life(w, 5 * USEC_S, 20), 50 * USEC_MS));
 }
 
-STORY(backoff, a_named_one_ignores_the_ttl, WITH(.ttl = 5 * USEC_S, .retry_min = 4 * USEC_S, .retry_max = 4 * USEC_S)) {
+STORY(backoff, a_named_one_ignores_the_ttl,
+      WITH(.ttl = 5 * USEC_S, .retry_min = 4 * USEC_S, .retry_max = 4 * USEC_S)) {
     fails(w, 1, 4000);
 }
 
