@@ -2,8 +2,8 @@
 /*
  * The leader's part of the dedup window: it decides what is a repeat, and when ids are forgotten.
  *
- * In a named window, a message is a repeat if its id is known. The default window catches only retries. There,
- * a message repeats the newest equal copy, unless the publisher can mean the next run of that copy:
+ * In a named window, a message is a repeat if its id is known. The default window catches only retries.
+ * There, a message repeats the newest equal copy, unless the publisher can mean the next run of that copy:
  *
  *   - the copy was scheduled, and is due;
  *   - a purge has followed the copy;

@@ -11,6 +11,7 @@
 #include "base/xalloc.h"
 #include "jobs.h"
 #include "readers.h"
+#include "recurring.h"
 #include "support.h"
 
 /* ---- payloads ---- */
@@ -80,7 +81,8 @@ void clients_disconnect_all(struct sim *s) {
 
 bool clients_done(struct sim *s, char *reason, size_t size) {
     if (!life_settled(s, reason, size) || !owner_done(s, reason, size) || !late_done(s, reason, size) ||
-        !tenant_done(s, reason, size) || !sim_readers_done(s, reason, size) || !support_done(s, reason, size))
+        !tenant_done(s, reason, size) || !sim_readers_done(s, reason, size) || !support_done(s, reason, size) ||
+        !recurring_done(s, reason, size))
         return false;
     for (int i = 0; i < s->clients->publishers_count; i++) {
         struct publisher *p = &s->clients->publishers[i];

@@ -195,6 +195,10 @@
     X(created_again)                                                                                         \
     X(voter_changes)                                                                                         \
     X(purged)                                                                                                \
+    X(job_repeated)                                                                                          \
+    X(successor_repeated)                                                                                    \
+    X(successor_stored)                                                                                      \
+    X(purged_job_stored)                                                                                     \
     X(passed_on)                                                                                             \
     X(level_raised) /* after the last node was upgraded */                                                   \
     X(too_old)      /* a process of an older release found newer data */

@@ -7,6 +7,7 @@ sim_sources = files(
   'damage.c', 'spots.c', 'feeding.c', 'inventory.c', 'remains.c', 'aftermath.c', 'recovery.c', 'crashes.c', 'detours.c', 'moves.c', 'addresses.c', 'names.c', 'twins.c',
   'ambush.c', 'asides.c', 'splits.c', 'truth.c', 'beliefs.c', 'beliefs_controller.c', 'beliefs_copies.c', 'beliefs_partitions.c',
   'support.c', 'support_check.c', 'support_clients.c', 'support_operator.c',
+  'recurring.c',
   'sites.c', 'sites_check.c', 'sites_clients.c', 'sites_copies.c', 'sites_damage.c', 'sites_failures.c', 'sites_operator.c', 'sites_promotion.c')
 sim = executable('sim', sim_sources,
   include_directories: root,

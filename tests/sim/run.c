@@ -18,6 +18,7 @@
 #include "moves.h"
 #include "readers.h"
 #include "sites.h"
+#include "recurring.h"
 #include "support.h"
 #include "wire/loop.h"
 
@@ -143,6 +144,7 @@ void sim_end(struct sim *s) {
         process_free(&s->processes[i]);
     sites_free(s);
     support_free(s);
+    recurring_free(s);
     clients_free(s);
     branches_free(s);
     checker_free(s->checker);
@@ -189,6 +191,7 @@ static void run_faults(struct sim *s) {
     late_start(s);
     tenant_start(s);
     support_start(s);
+    recurring_start(s);
     s->faults_started = true;
     faults_start(s);
     if (s->crashes)

@@ -337,6 +337,7 @@ struct sim {
     uint64_t network_changes;    /* cuts, forgotten connections, changed paths and repairs so far */
     int ambushes_left;           /* ambush.c */
     struct sim_readers *readers; /* NULL: the seed has none */
+    struct recurring *recurring; /* NULL: the seed has no recurring jobs */
     struct support *support;     /* NULL: the seed has no support desk */
     struct sites *sites; /* NULL: another theme */
     bool has_damage;   /* damage.c */

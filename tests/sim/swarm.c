@@ -11,6 +11,7 @@
 #include "fanouts.h"
 #include "moves.h"
 #include "sites.h"
+#include "recurring.h"
 #include "support.h"
 
 enum {
@@ -102,6 +103,10 @@ bool swarm_force(const char *theme) {
     }
     if (strcmp(theme, "support") == 0) {
         support_force();
+        return true;
+    }
+    if (strcmp(theme, "recurring") == 0) {
+        recurring_force();
         return true;
     }
     if (strcmp(theme, "copies") == 0) {

@@ -55,7 +55,8 @@ int main(int argc, char **argv) {
             puts(result);
         } else {
             bool acks = strcmp(line, "ack") == 0;
-            puts(mr_settle(job, acks ? MR_ACK : MR_NACK, acks ? 0 : HOUR_MS, TIMEOUT_MS, NULL) ? "failed" : "done");
+            puts(mr_settle(job, acks ? MR_ACK : MR_NACK, acks ? 0 : HOUR_MS, TIMEOUT_MS, NULL) ? "failed"
+                                                                                               : "done");
         }
     }
     mr_message_free(job);
