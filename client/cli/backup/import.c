@@ -110,8 +110,8 @@ static bool fit_line(struct importer *im, struct record *line) {
     return true;
 }
 
-/* The line's message, with the rest of its time to live. The mailbox gets an expired message too, because it may
- * have to make a dead letter of it, or to retain it. */
+/* The line's message, with the rest of its time to live. The mailbox gets an expired message too, because it
+ * may have to make a dead letter of it, or to retain it. */
 static mr_publication aged_message(struct importer *im, const struct record *line) {
     mr_publication m = line->message;
     if (line->settled_count && line->settled_count == im->subscriptions->count)
@@ -230,7 +230,8 @@ static int import_report(const struct importer *im) {
     if (im->finished)
         cli_warn(im->cli, "left out %" PRIu64 " settled messages, for lack of retention", im->finished);
     if (im->expired)
-        cli_warn(im->cli, "%" PRIu64 " messages have expired, because their time to live was over", im->expired);
+        cli_warn(im->cli, "%" PRIu64 " messages have expired, because their time to live was over",
+                 im->expired);
     if (im->duplicates)
         cli_warn(im->cli, "%" PRIu64 " messages were left out, because the mailbox knows their ids",
                  im->duplicates);

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
  * Finds or removes the messages with one id or key, page by page. The walk follows the way of a message: the
- * schedule, the stored messages, the aside and the dead-letter queues. A redrive moves messages the other way,
- * so the walk then visits what the mailbox and its aside have stored meanwhile. It may meet a message that
- * moves twice, but does not miss it.
+ * schedule, the stored messages, the aside and the dead-letter queues. A redrive moves messages the other
+ * way, so the walk then visits what the mailbox and its aside have stored meanwhile. It may meet a message
+ * that moves twice, but does not miss it.
  */
 #include "client/lib/tools/search.h"
 
@@ -85,8 +85,8 @@ static Mr__PeekedMessage **sighting_of(const struct search *s, const Mr__PeekedM
     }
     for (size_t i = 0; s->revisits && i < s->kept->n_peeked; i++) {
         Mr__PeekedMessage **earlier = &s->kept->peeked[i];
-        bool has_same_place = (*earlier)->partition == m->partition && (*earlier)->offset == m->offset;
-        if (has_same_place && !(*earlier)->due && strcmp(s->mailboxes[i], s->what.name) == 0)
+        bool is_same = (*earlier)->offset == ((*earlier)->due ? number : m->offset);
+        if (is_same && (*earlier)->partition == m->partition && strcmp(s->mailboxes[i], s->what.name) == 0)
             return earlier;
     }
     return NULL;
@@ -210,7 +210,8 @@ static void walk_news(struct search *s, const mr_mailbox_info *before, uint64_t 
     view_close(&fresh);
 }
 
-/* A job that a redrive has brought back may have failed again since, so the aside comes last. It may be NULL. */
+/* A job that a redrive has brought back may have failed again since, so the aside comes last. It may be NULL.
+ */
 static int revisit(struct search *s, const mr_mailbox_info *m, const mr_mailbox_info *aside,
                    mr_removed *counts) {
     s->origin = NULL;
@@ -224,7 +225,8 @@ static int revisit(struct search *s, const mr_mailbox_info *m, const mr_mailbox_
         if (s->error.code || !s->has_waited)
             return s->error.code;
     }
-    return error_set(&s->error, MR_EBUSY, "redrives keep moving some of the messages: try again when they have ended");
+    return error_set(&s->error, MR_EBUSY,
+                     "redrives keep moving some of the messages: try again when they have ended");
 }
 
 /* A failure in another mailbox is only a note. */

@@ -46,9 +46,12 @@ exchanges:
 
 
 def content(export):
-    """The messages without their place, in order for each key."""
+    """The messages without their place, in order for each key. An import shortens a time to live by its age."""
     lines = [json.loads(line) for line in export.split('\n') if line]
     kept = [{k: v for k, v in line.items() if k not in ('time', 'offset', 'n', 'last')} for line in lines]
+    for message in kept:
+        if message.get('ttl_ms'):
+            message.update(ttl_ms=round(message['ttl_ms'] / 3_600_000), crc=None)
     return sorted(kept, key=lambda message: message.get('key') or '')
 
 

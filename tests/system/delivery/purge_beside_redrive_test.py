@@ -69,7 +69,7 @@ class FastRedrive(Steps):
         self.do('mailbox import dead', input='\n'.join(lines))
         redrive = self.cluster.background('mailbox redrive dead --to jobs')
         while redrive.poll() is None:
-            found = self.do(f'mailbox peek jobs --key k1 --count 10000 --format json').stdout.splitlines()
+            found = self.do('mailbox peek jobs --key k1 --count 10000 --format json').stdout.splitlines()
             self.assertEqual(len({json.loads(line)['body'] for line in found}), self.LETTERS // self.KEYS)
         self.assertEqual(redrive.returncode, 0)
 
