@@ -56,7 +56,8 @@ class Frozen(Steps):
             self.assertEqual(overflow(), DROP)
             self.do('policy set late ^lasting --max-messages 11 --ttl 1h')
             put(self.cluster, 'late/settings', pattern='^lasting', definition={}, settings={'ttl': '2h'})
-            put(self.cluster, 'late', pattern='^lastin', definition=get(self.cluster, 'policies/%2F/late')['definition'])
+            shown = get(self.cluster, 'policies/%2F/late')['definition']
+            put(self.cluster, 'late', pattern='^lastin', definition=shown)
             self.assertEqual(overflow(), DROP)
             self.do('policy set late ^lasting --max-messages 5')
             self.assertEqual(overflow(), REJECT)

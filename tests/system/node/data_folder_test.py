@@ -2,7 +2,6 @@
 """A node never starts empty in a folder that nobody meant: relative paths, and variables that name no key."""
 
 import harness
-from harness import until
 
 
 class DataFolder(harness.Case):

@@ -17,7 +17,9 @@ REMOVE_FROM_C = """
 int main(int count, char **words) {
     mr_client *client;
     uint64_t operation;
-    return mr_client_open(NULL, &client, NULL) || mr_node_remove(client, words[1], 60000, &operation, NULL) != MR_EUNSAFE;
+    if (mr_client_open(NULL, &client, NULL))
+        return 2;
+    return mr_node_remove(client, words[1], 60000, &operation, NULL) != MR_EUNSAFE;
 }
 """
 
