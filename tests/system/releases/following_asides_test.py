@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """The asides of the last release hold a full mailbox at once, and follow their sources after the upgrade."""
 
-import earlier
 import harness
+import earlier
 import upgrading
 from asides import Steps
 from harness import until
