@@ -15,11 +15,11 @@
 #include <string.h>
 
 #include "base/check.h"
-#include "testing/mutation.h"
 #include "base/xalloc.h"
 #include "cluster/control_private.h"
-#include "cluster/metadata_asides.h"
 #include "cluster/faults.h"
+#include "cluster/metadata_asides.h"
+#include "testing/mutation.h"
 
 enum { DROPS_PER_TURN_MAX = 1024 };
 

@@ -125,7 +125,8 @@ void asides_take_defaults(const struct metadata *m, const char *name, struct dec
 /* ---- changes of the source ---- */
 
 /* Returns true if the limit has grown. */
-static bool grow_limit(const struct metadata *m, const struct metadata_mailbox *source, struct declaration *d) {
+static bool grow_limit(const struct metadata *m, const struct metadata_mailbox *source,
+                       struct declaration *d) {
     bool has_default = d->own.max_bytes && !(declaration_named(d) & SETTING_BIT(max_bytes));
     if (!has_default || d->own.max_bytes >= default_bytes(m, source))
         return false;

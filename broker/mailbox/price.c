@@ -154,7 +154,8 @@ static uint64_t count_unkept(struct count *c, const struct queue *q, uint64_t fi
         return end - first;
     for (uint64_t next; first < end && c->steps-- > 0; first = next) {
         next = returned_run(q->subscription, first, end, &history);
-        bool is_kept = history.reason == DEAD_LETTER_SET_ASIDE || aside_for(c->d, history.reason) != ASIDE_NONE;
+        bool is_kept =
+            history.reason == DEAD_LETTER_SET_ASIDE || aside_for(c->d, history.reason) != ASIDE_NONE;
         unkept += is_kept ? 0 : next - first;
     }
     return unkept;
