@@ -23,7 +23,7 @@ bool queue_compare(struct declarer *d, const struct queue_request *r, const mr_r
  * that exists. existing NULL: the queue is new. */
 void queue_follow_switches(const struct declarer *d, const struct queue_request *r,
                            const mr_declared *existing);
-/* The declaration asks for the deduplication of RabbitMQ's plugin, but these settings would store every copy. */
+/* The declaration asks for the deduplication of RabbitMQ's plugin, but these settings have no window. */
 bool queue_lacks_window(const struct queue_request *r, const struct mailbox_settings *s);
 void queue_warn_of_idle(const struct declarer *d, const struct queue_request *r, const char *argument,
                         const char *reason, const char *detail);
