@@ -18,16 +18,28 @@
 #include "client/cli/cli.h"
 #include "proto/frames.h"
 
-int rename_durably(const char *temporary, const char *target) {
+/* Returns an errno value. */
+static int sync_folder_of(const char *file) {
     char path[PATH_MAX];
-    if (rename(temporary, target) != 0)
-        return errno;
-    snprintf(path, sizeof path, "%s", target);
+    snprintf(path, sizeof path, "%s", file);
     int folder = open(dirname(path), O_RDONLY | O_CLOEXEC); /* may be only writable */
     int error = folder >= 0 && fsync(folder) != 0 && errno != EINVAL ? errno : 0;
     if (folder >= 0)
         close(folder);
     return error;
+}
+
+int rename_durably(const char *temporary, const char *target) {
+    return rename(temporary, target) == 0 ? sync_folder_of(target) : errno;
+}
+
+bool output_sync(bool with_name) {
+    char path[PATH_MAX] = "";
+    bool has_name = with_name && readlink("/proc/self/fd/1", path, sizeof path - 1) > 0;
+    errno = has_name ? sync_folder_of(path) : 0;
+    if (errno)
+        return false;
+    return fdatasync(STDOUT_FILENO) == 0 || errno == EINVAL; /* the file system has no sync */
 }
 
 const char *age_text(int64_t since_us, char out[32]) {

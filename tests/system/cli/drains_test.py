@@ -71,8 +71,8 @@ class Drains(harness.Case):
 
     def test_only_what_is_removed_is_synced(self) -> None:
         for options, syncs in ('--no-ack', False), ('--from first', False), ('', True):
-            result = self.shell(f'strace -f -o trace -e trace=fdatasync CONSUME --count 300 {options} > saved; cat saved')
-            self.assertEqual(result.stdout.split(), JOBS)
+            self.shell(f'strace -f -o trace -e trace=fdatasync CONSUME --count 300 {options} > saved')
+            self.assertEqual((self.cluster.folder / 'saved').read_text().split(), JOBS)
             self.assertEqual('fdatasync(1)' in (self.cluster.folder / 'trace').read_text(), syncs)
         self.assertEqual(self.left(), [])
 
