@@ -92,7 +92,8 @@ class Choices(harness.Case):
         declare(source['n1'], 'queue.drops', **{'x-max-length': 5})
         source.cli('mailbox update queue.drops --overflow drop-oldest --ack-timeout 30m', program=self.command_line)
         native, *_ = saved = self.save(source)
-        expected = under_policies(source)
+        later_fields = {'aside': False, 'key_limit': 0}
+        expected = {name: one | later_fields for name, one in under_policies(source).items()}
 
         run_as(source['n1'], harness.MAILROOMD)
         defaults = {'overflow': 'reject', 'ttl': '0s'}
