@@ -250,8 +250,8 @@ void vhost_absence(const char *stored_name, char out[NAME_BYTES_MAX + 1]) {
 void vhost_say_absent(const char *stored_name, char text[ERR_DETAIL_BYTES]) {
     char name[ROUTE_NAME_BYTES];
     route_vhost(stored_name, name);
-    snprintf(text, ERR_DETAIL_BYTES,
-             TEXT_ABSENT "%.120s' not found: it does not exist until something is declared in it", name);
+    snprintf(text, ERR_DETAIL_BYTES, TEXT_ABSENT "%.80s' not found, so '%.120s' does not exist", name,
+             stored_name);
 }
 
 bool vhost_is_said_absent(int code, const char *text) {
