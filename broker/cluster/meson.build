@@ -1,4 +1,5 @@
 cluster_sources = files(
+  'allowance.c',
   'claims.c',
   'command.c',
   'control.c',

@@ -346,6 +346,9 @@ bool journal_full(const struct journal *j);
  * beyond that waits, and holds up the records that would free space. */
 uint64_t journal_writable(const struct journal *j);
 
+/* The space that the segments would take if all that can be reclaimed were gone. Visits every segment. */
+uint64_t journal_needed(const struct journal *j);
+
 /* Memory for the positions of the partition's entries. */
 size_t journal_memory(const struct journal *j, uint64_t partition);
 

@@ -36,6 +36,17 @@ static uint64_t dead_space(const struct state *s) {
     return dead;
 }
 
+uint64_t journal_needed(const struct journal *j) {
+    uint64_t needed = atomic_load(&j->store.has_spare) ? atomic_load(&j->store.next_bytes) : 0;
+    for (size_t i = 0; i < j->state.segments_count; i++) {
+        const struct segment *g = j->state.segments[i];
+        bool is_head = i + 1 == j->state.segments_count;
+        bool can_shrink = !is_head && worth_live_space(g) * 100 < whole_space(g) * WORTH_FULL_PERCENT;
+        needed += can_shrink ? worth_live_space(g) : g->bytes;
+    }
+    return needed;
+}
+
 /* The free space is ample if it is half of the disk, or far more than copying could free. The latter spares
  * the segment that the consumers of a backlog are just emptying. */
 unsigned worth_threshold(const struct journal *j) {

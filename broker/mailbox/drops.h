@@ -14,6 +14,7 @@ enum drop_cause {
     DROPPED_EXHAUSTED,  /* the last attempt has failed, and there is no dead-letter target */
     DROPPED_UNROUTABLE, /* a dead letter matches no binding, or would circle */
     DROPPED_EMPTIED,    /* durability none: lost with a leader. Only the host knows of that */
+    DROPPED_SHED,       /* by an aside in a shortage. Only the host tells that from an overflow */
     DROPPED_REJECTED,
     DROPPED_EXPIRED,
     DROPPED_OVERFLOW,

@@ -221,6 +221,9 @@
     X(copy_not_admitted, "a copy that does not fit waits: it fills the disk") \
     X(peers_not_compared, "only a node that is clearly worse than its peers is sick: a bad network gets one node named") \
     X(needed_node_named, "a node that the majority needs is not sick: the verdict outlasts another node's death") \
+    X(backlog_empties_asides, "only asides count against their allowance: another mailbox's backlog deletes failed jobs") \
+    X(lower_limit_empties_asides, "after a limit is lowered, asides only stop growing: the change deletes failed jobs") \
+    X(others_files_empty_asides, "asides give way only on a disk that they have filled: another program deletes failed jobs") \
     X(full_memory_blocks, "a leader passes a follower with full memory: one node stops the publishers of a healthy majority") \
     X(shared_across_segments, "a joined record is in the segment of its tail: the batch cannot be read") \
     X(shared_left_behind, "recovery copies a joined record with its tail: a restart loses the batch") \

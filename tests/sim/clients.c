@@ -84,6 +84,8 @@ bool clients_done(struct sim *s, char *reason, size_t size) {
         !tenant_done(s, reason, size) || !sim_readers_done(s, reason, size) || !support_done(s, reason, size) ||
         !recurring_done(s, reason, size))
         return false;
+    if (!shortages_done(s, reason, size))
+        return false;
     for (int i = 0; i < s->clients->publishers_count; i++) {
         struct publisher *p = &s->clients->publishers[i];
         for (int k = 0; k < SIM_PARTITIONS_MAX; k++)

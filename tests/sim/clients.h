@@ -3,6 +3,7 @@
 #ifndef MAILROOM_SIM_CLIENTS_H
 #define MAILROOM_SIM_CLIENTS_H
 
+#include "shortages.h"
 #include "sim.h"
 #include "wire/frames.h"
 
@@ -179,6 +180,7 @@ struct clients {
     bool routes_dead_letters; /* through an exchange, to the first ROUTED_TARGETS mailboxes */
     bool routes_missing;      /* its bindings have not reached all shards yet */
     struct tenant *tenant;    /* NULL: none */
+    struct shortages shortages;
     struct late *late;        /* NULL: none */
     struct owner *owner;      /* NULL: none */
     struct unbound *unbound;  /* NULL: none */

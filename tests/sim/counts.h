@@ -169,6 +169,9 @@
     X(aside_overflows)                                                                                       \
     X(letters_aside)                                                                                         \
     X(late_requests)                                                                                         \
+    X(limit_below_asides)                                                                                    \
+    X(disks_filled_beside_asides)                                                                            \
+    X(letters_shed)                                                                                          \
     X(vhost_limits)                                                                                          \
     X(vhosts_deleted)                                                                                        \
     X(owned_ended)                                                                                           \

@@ -4,7 +4,7 @@ sim_sources = files(
   'clients.c', 'session.c', 'life.c', 'publishers.c', 'consumers.c', 'clients_draw.c', 'check.c', 'check_end.c', 'check_keys.c', 'check_logs.c', 'choice.c', 'contracts.c', 'credit.c',
   'faults.c', 'clocks.c', 'jobs.c', 'check_jobs.c', 'check_merged.c', 'owner.c', 'unbound.c', 'late.c', 'stops.c', 'tenants.c', 'partial.c', 'lasting.c', 'sick.c', 'catch_up.c', 'set_back.c', 'fanouts.c', 'members.c', 'scripts.c', 'swarm.c', 'branches.c', 'kept.c', 'losses.c', 'memory.c', 'power.c', 'records.c', 'releases.c', 'large.c',
   'readers.c', 'check_readers.c', 'retries.c', 'retry_state.c', 'orphans.c', 'space.c', 'copies.c', 'check_copies.c', 'returns.c',
-  'damage.c', 'spots.c', 'feeding.c', 'inventory.c', 'remains.c', 'aftermath.c', 'recovery.c', 'crashes.c', 'detours.c', 'moves.c', 'addresses.c', 'names.c', 'twins.c',
+  'damage.c', 'spots.c', 'feeding.c', 'shortages.c', 'inventory.c', 'remains.c', 'aftermath.c', 'recovery.c', 'crashes.c', 'detours.c', 'moves.c', 'addresses.c', 'names.c', 'twins.c',
   'ambush.c', 'asides.c', 'splits.c', 'truth.c', 'beliefs.c', 'beliefs_controller.c', 'beliefs_copies.c', 'beliefs_partitions.c',
   'support.c', 'support_check.c', 'support_clients.c', 'support_operator.c',
   'recurring.c',

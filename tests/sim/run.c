@@ -192,6 +192,7 @@ static void run_faults(struct sim *s) {
     tenant_start(s);
     support_start(s);
     recurring_start(s);
+    shortages_start(s);
     s->faults_started = true;
     faults_start(s);
     if (s->crashes)

@@ -66,6 +66,7 @@ void budget_count(struct hosted_partition *h) {
         now.history_bytes = mailbox_is_history(h->partition->mailbox) ? now.backlog_bytes : 0;
         now.backlog_bytes = MAX(now.backlog_bytes, intake_promised_memory(h));
         now.id_bytes = mailbox_id_memory(h->partition->mailbox);
+        now.aside_bytes = shedding_gives_way(h) ? now.backlog_bytes - now.id_bytes : 0;
         now.state_percent = h->partition->state_limit.percent;
         now.uncommitted_bytes = replica_uncommitted_bytes(r);
         now.cache_bytes = replica_cache_bytes(r) - now.uncommitted_bytes;
@@ -277,6 +278,7 @@ void budget_send(struct shard *s, struct peer *p, bool receiving) {
     m.n_holdings = p->sibling ? s->shares.report.holdings.count : 0;
     m.shortages = s->shares.report.shortages.items;
     m.n_shortages = s->shares.report.shortages.count;
+    aside_room_fill(s, p, &m);
     if (p->link)
         frame_send_disk_state(shard_out(p->link), &m, NULL, 0);
 }
@@ -313,6 +315,7 @@ void budget_received(struct shard *s, struct peer *p, const Mr__DiskState *m) {
     p->resources = now;
     read_cache_trim(s, SIZE_MAX); /* a resting shard must return what it has borrowed from the backlog */
     shares_received(s, p, m);
+    aside_room_received(p, m);
     if (m && has_recovered(&before, &now))
         full_nodes_wake(s, p);
     wake_leaders(s, &before, &now);
@@ -408,8 +411,9 @@ void budget_turn(struct shard *s) {
          differs(now.transit_bytes, before.transit_bytes, b->transit_limit / 2 / b->shards));
     to_siblings |= copies_differ(&now.copies, &before.copies);
     to_siblings |= shared_bytes_differ(s, now.shared_bytes, before.shared_bytes);
-    to_all |= s->shares.tell_all;
-    to_siblings |= s->shares.tell_siblings;
+    to_all |= s->shares.tell_all || s->aside_room.tell_all;
+    to_siblings |= s->shares.tell_siblings || s->aside_room.tell_siblings;
+    s->aside_room.tell_all = s->aside_room.tell_siblings = false;
     s->shares.tell_all = s->shares.tell_siblings = false;
     if (to_all || to_siblings)
         b->sent = now;

@@ -50,6 +50,7 @@ struct partition_memory {
     size_t backlog_bytes, uncommitted_bytes, cache_bytes;
     size_t history_bytes;   /* backlog_bytes if mailbox_is_history */
     uint64_t id_bytes;      /* part of backlog_bytes */
+    size_t aside_bytes;     /* the part that dropping letters frees, if shedding_gives_way */
     unsigned state_percent; /* state_limit.percent */
 };
 

@@ -1,7 +1,7 @@
 # pure: the simulator links it without the process
 shard_core_plain_sources = files(
   'changes.c', 'commits.c', 'copies.c', 'copies_table.c', 'full_nodes.c', 'shares.c', 'windows.c', 'holes.c', 'health.c',
-  'drop_events.c', 'drop_sample.c', 'losses.c',
+  'drop_events.c', 'drop_sample.c', 'losses.c', 'aside_room.c', 'shedding.c',
   'core.c', 'notices.c', 'own_reads.c', 'backups.c', 'budget.c', 'clocks.c', 'price.c', 'progress.c', 'rollback_check.c', 'from_controllers.c',
   'saving.c', 'seals.c', 'deliver.c', 'crashes.c', 'dead_letters.c', 'intake.c', 'leases.c', 'leaving.c', 'limit_events.c', 'sweep.c', 'load.c', 'behind.c', 'stored.c', 'show.c', 'slow_disk.c', 'peek.c', 'replay.c',
   'near_bounds.c', 'state_limit.c', 'unbound.c', 'read_cache.c', 'purges.c', 'search.c')

@@ -24,6 +24,7 @@ struct vhost_account {
     uint64_t reported_bytes, reported_history_bytes; /* of `shard`, as the siblings know them */
     uint64_t announced_bytes;                        /* of `node`, as all peers know it during a shortage */
     size_t partitions;                               /* that point here */
+    struct room_ceilings aside_ceilings;
     bool is_logged;                                  /* its current shortage */
     UT_hash_handle hh;
 };
@@ -126,6 +127,7 @@ void shares_count(struct hosted_partition *h, const struct partition_memory *now
     a->shard.stored_bytes += now->backlog_bytes - h->memory.backlog_bytes;
     a->shard.history_bytes += now->history_bytes - h->memory.history_bytes;
     a->shard.id_bytes += now->id_bytes - h->memory.id_bytes;
+    a->shard.aside_bytes += now->aside_bytes - h->memory.aside_bytes;
     if (s->budget.limit && has_drifted(s, a))
         s->shares.review_due = true;
     if (h->partition)
@@ -203,6 +205,7 @@ static void sum_node(struct shard *s) {
             sum->stored_bytes += part->stored_bytes;
             sum->history_bytes += part->history_bytes;
             sum->id_bytes += part->id_bytes;
+            sum->aside_bytes += part->aside_bytes;
         }
 }
 
@@ -338,6 +341,13 @@ void shares_each_percent(struct shard *s, void (*take)(void *ctx, const Mr__Vhos
     for (const struct vhost_account *a = s->shares.accounts; a; a = a->hh.next)
         if (a->node.share_bytes)
             take(ctx, &a->node, percent_of(&a->node, s->shares.backlog_limit));
+}
+
+void shares_each_account(struct shard *s, vhost_account_visit *visit) {
+    s->shares.review_due |= s->shedding.asides != NULL;
+    shares_review(s);
+    for (struct vhost_account *a = s->shares.accounts; a; a = a->hh.next)
+        visit(s, a, &(struct vhost_memory_use){&a->shard, &a->node, &a->aside_ceilings});
 }
 
 /* ---- a partition's replicas ---- */

@@ -17,7 +17,9 @@
 struct hosted_partition;
 struct partition_memory;
 struct peer;
+struct room_ceilings;
 struct shard;
+struct vhost_account;
 
 /* Frames contain these numbers. Each state includes those before it. */
 enum share_state {
@@ -73,6 +75,12 @@ void shares_each_new_shortage(struct shard *s, void (*log)(void *ctx, const Mr__
  * wait. */
 void shares_each_percent(struct shard *s, void (*take)(void *ctx, const Mr__VhostMemory *m, uint32_t percent),
                          void *ctx);
+struct vhost_memory_use {
+    const Mr__VhostMemory *shard, *node;
+    struct room_ceilings *ceilings; /* for aside_room.c */
+};
+typedef void vhost_account_visit(struct shard *s, struct vhost_account *a, const struct vhost_memory_use *use);
+void shares_each_account(struct shard *s, vhost_account_visit *visit);
 const Mr__VhostMemory *shares_largest(const struct vhost_list *list); /* NULL: the list is empty */
 
 #endif

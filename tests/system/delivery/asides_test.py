@@ -153,22 +153,6 @@ class Hosts(Steps):
                 'mailbox create vh.one.e')
         self.assertEqual([self.bodies(f'vh.one.{name}.aside') for name in 'ad'], [['job'], ['job']])
 
-    def test_asides_make_room_for_publishers(self):
-        for host, limit in ('counted', '--max-messages 100'), ('weighed', '--max-bytes 140KiB'):
-            jobs, live = f'vh.{host}.jobs', f'vh.{host}.live'
-            self.do(f'vhost create {host} {limit}', f'mailbox create {jobs}', f'mailbox create {live}')
-            letters = [f'{number:01000}' for number in range(90)]
-            self.give_up(jobs, *letters[:45])
-            self.give_up(jobs, *letters[45:])
-            until(lambda: self.count(jobs, 'dead') == 90, 'the letters')
-            for _ in range(6):
-                self.cluster.cli('publish', live, 'x' * 1000, '--count=10')
-            until(lambda: len(self.bodies(f'{jobs}.aside')) < 80, 'the drops')
-            left = self.bodies(f'{jobs}.aside')
-            self.assertGreater(len(left), 15)
-            self.assertEqual(left, letters[-len(left):])
-            self.assertIn('already dropped', self.do(f'explain {jobs}', check=False).stdout)
-
     def test_letters_that_move_together_are_not_dropped_for_counting_twice(self):
         for host, limit in ('many', '--max-messages 1000'), ('large', '--max-bytes 10MiB'):
             jobs = f'vh.{host}.jobs'
@@ -199,31 +183,6 @@ class Hosts(Steps):
                              ('growing.aside --max-bytes 3MiB', 3), ('growing --max-bytes 9MiB', 3)):
             self.do(f'mailbox update {update}')
             self.expect_settings('growing.aside', max_bytes=size << 20)
-
-    def test_a_host_below_its_limit_keeps_all(self):
-        self.do('vhost create roomy --max-messages 100', 'mailbox create vh.roomy.jobs')
-        self.give_up('vh.roomy.jobs', 'a', 'b')
-        until(lambda: self.count('vh.roomy.jobs', 'dead') == 2, 'the letters')
-        self.do('publish vh.roomy.jobs live --count 95')
-        until(lambda: '97' in self.do('vhost show roomy').stdout, 'the sum')
-        self.assertEqual(self.bodies('vh.roomy.jobs.aside'), ['a', 'b'])
-
-
-class Memory(Steps):
-    def test_a_large_aside_makes_room_in_full_memory(self):
-        self.cluster = self.start(config={'limits': {'memory': '64MiB', 'message': '1MiB'}})
-        self.do('mailbox create large', 'mailbox create large.aside', 'mailbox create small',
-                'mailbox create live --durability none')
-        self.give_up('small', 'kept')
-        with self.cluster['n1'].pika() as connection:
-            channel = connection.channel()
-            channel.confirm_delivery()  # a batch for each, because memory grows with batches
-            while self.cluster['n1'].metric('mailroom_backlog_memory_bytes') < 3 << 20:
-                for _ in range(2000):
-                    channel.basic_publish('', 'large.aside', 'x')
-        self.cluster.background('publish live', 'x' * 100000, '--count=1000')
-        until(lambda: self.count('large.aside', 'dropped'), 'the drops')
-        self.assertEqual(self.bodies('small.aside'), ['kept'])
 
 
 class Rights(Steps):

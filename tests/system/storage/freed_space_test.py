@@ -40,17 +40,6 @@ class FreedSpace(harness.Case):
         self.assertLess(node.metric('mailroom_journal_copied_bytes_total'), 65 * MIB)
         self.assertEqual(harness.bodies(node.consume('q4', count)), [body(number) for number in range(count)])
 
-    def test_a_large_aside_makes_room_on_a_full_disk(self):
-        node = small_disks.start(self, 200)['n1']
-        for name, count in ('large', 130 * MIB // SIZE), ('small', 3):
-            node.cli(f'mailbox create {name}')
-            node.cli(f'mailbox create {name}.aside')
-            node.cli(f'publish {name}.aside {body(0)} --count {count}')
-        small_disks.fill(node, leave=5 * MIB)
-        until(lambda: small_disks.free(node) > 20 * MIB and node.cli('publish large x'), 'room')
-        self.assertEqual(len(node.consume('small.aside', 3)), 3)
-        self.assertEqual(len(node.consume('large.aside', 1)), 1)
-
     def test_space_returns_before_the_disk_is_full(self):
         node = small_disks.start(self, 100)['n1']
         self.fill_together(node, 80)

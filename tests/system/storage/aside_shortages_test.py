@@ -1,0 +1,143 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Asides give way only in a shortage that asides have caused, and then by no more than is missing."""
+import json
+
+import harness
+import network
+import small_disks
+from asides import Steps
+from harness import until
+from small_disks import MIB
+
+SIZE = 100000
+
+
+class Shortage(Steps):
+    def fail_jobs(self, host, queue, count, size=10):
+        """Publishes jobs in batches of their own, rejects them, and waits until they have left their mailbox."""
+        mailbox = queue if host == '/' else f'vh.{host}.{queue}'
+        dead = self.count(mailbox, 'dead')
+        with self.cluster.running()[0].pika(virtual_host=host, blocked_connection_timeout=10) as connection:
+            channel = connection.channel()
+            channel.confirm_delivery()
+            for number in range(dead, dead + count):
+                channel.basic_publish('', queue, str(number).zfill(size))
+                channel.basic_reject(until(lambda: channel.basic_get(queue)[0]).delivery_tag, requeue=False)
+        until(lambda: self.count(mailbox, 'dead') == dead + count, 'the letters')
+
+    def letters(self, mailbox):
+        return self.count(f'{mailbox}.aside', 'ready')
+
+    def dropped(self, mailbox):
+        return self.count(f'{mailbox}.aside', 'dropped')
+
+    def await_warning(self, mailbox, cause):
+        def events():
+            lines = self.cluster.cli('--json events --mailbox', f'{mailbox}.aside').stdout.splitlines()
+            return [json.loads(line) for line in lines]
+        event = until(lambda: next((e for e in events() if cause in e['text']), None), 'the warning')
+        self.assertEqual(event['level'], 'warn')
+
+    def let_asides_give_way(self):
+        """Returns when the aside of a further host has dropped a letter, so the others have had the time for that."""
+        host = f'witness{len(self.names())}'
+        self.do(f'vhost create {host} --max-messages 3', f'mailbox create vh.{host}.jobs')
+        self.fail_jobs(host, 'jobs', 4)
+        until(lambda: self.dropped(f'vh.{host}.jobs'), 'a drop')
+
+
+class Hosts(Shortage):
+    def setUp(self):
+        super().setUp()
+        self.cluster = self.start(config={'shards': 2})
+
+    def test_a_backlog_takes_no_letter_and_has_the_whole_limit(self):
+        self.do('vhost create shop --max-messages 100', 'mailbox create vh.shop.payments',
+                'mailbox create vh.shop.mail')
+        self.fail_jobs('shop', 'payments', 90)
+        for _ in range(10):
+            self.do('publish vh.shop.mail waits --count 10')
+        self.let_asides_give_way()
+        self.assertIn('max-messages', self.do('--timeout 1s publish vh.shop.mail more', check=False).stderr)
+        self.assertEqual(self.letters('vh.shop.payments'), 90)
+
+    def test_the_largest_aside_loses_exactly_what_is_missing(self):
+        self.do('vhost create shop --max-messages 100', *(f'mailbox create vh.shop.{name}' for name in 'abc'))
+        for queue, count in ('a', 70), ('b', 20), ('c', 30):
+            self.fail_jobs('shop', queue, count)
+        until(lambda: self.dropped('vh.shop.a') >= 20, 'the drops')
+        self.await_warning('vh.shop.a', 'max-messages')
+        self.assertEqual([self.letters(f'vh.shop.{name}') for name in 'abc'], [50, 20, 30])
+        self.assertEqual([int(body) for body in self.bodies('vh.shop.a.aside')], list(range(20, 70)))
+
+    def test_a_large_old_letter_makes_room_for_many_small_ones(self):
+        self.do('vhost create shop --max-bytes 100KiB', 'mailbox create vh.shop.jobs')
+        self.fail_jobs('shop', 'jobs', 3, size=30000)
+        self.fail_jobs('shop', 'jobs', 40, size=1000)
+        self.await_warning('vh.shop.jobs', 'max-bytes')
+        self.assertEqual(self.letters('vh.shop.jobs'), 42)
+
+    def test_after_a_lowering_asides_only_stop_growing(self):
+        self.do('mailbox create vh.shop.jobs')
+        self.fail_jobs('shop', 'jobs', 100)
+        self.do('vhost update shop --max-messages 10')
+        for _ in range(2):
+            self.let_asides_give_way()
+            self.assertEqual(self.letters('vh.shop.jobs'), 100)
+            self.cluster.restart()
+        self.fail_jobs('shop', 'jobs', 30)
+        until(lambda: self.dropped('vh.shop.jobs') >= 30, 'the drops')
+        self.assertEqual(self.letters('vh.shop.jobs'), 100)
+
+
+class Disks(Shortage):
+    def start_on_disks(self, *sizes):
+        self.cluster = small_disks.start(self, *sizes, config={'shards': 2})
+        self.do('mailbox create jobs', 'mailbox create small')
+        self.fail_jobs('/', 'small', 3)
+
+    def test_another_program_takes_no_letter(self):
+        self.start_on_disks(100)
+        node = self.cluster['n1']
+        self.fail_jobs('/', 'jobs', 70 * MIB // SIZE, SIZE)
+        for _ in range(2):
+            until(lambda: small_disks.fill(node, leave=4 * MIB) or node.metric('mailroom_disk_full') == 2, 'no room')
+            self.assertIn('disk', self.do('--timeout 3s publish jobs x', check=False).stderr)
+            self.cluster.restart()
+        small_disks.remove_filler(node)
+        until(lambda: self.do('publish small x'), 'room')
+        self.let_asides_give_way()
+        self.assertEqual(self.dropped('jobs'), 0)
+
+    def test_a_backlog_takes_no_letter(self):
+        self.start_on_disks(100)
+        self.fail_jobs('/', 'jobs', 50 * MIB // SIZE, SIZE)
+        until(lambda: small_disks.publish(self.cluster, 'small', 4, check=False).returncode, 'a full disk')
+        self.do('mailbox purge small')
+        until(lambda: self.do('publish small x'), 'room')
+        self.let_asides_give_way()
+        self.assertEqual(self.dropped('jobs'), 0)
+
+    def fill_with_failed_jobs(self, usable_mib):
+        self.fail_jobs('/', 'jobs', usable_mib * 3 // 2 * MIB // SIZE, SIZE)
+        self.await_warning('jobs', 'disk')
+        self.assertGreater(self.letters('jobs') * SIZE, usable_mib * MIB * 0.6)
+        self.assertEqual(self.letters('small'), 3)
+        until(lambda: all(small_disks.free(node) > usable_mib * MIB // 8 for node in self.cluster.nodes), 'a margin')
+
+    def test_an_aside_that_fills_the_disk_stops_no_publisher(self):
+        self.start_on_disks(100)
+        self.fill_with_failed_jobs(100)
+
+    def test_an_aside_that_fills_the_rest_of_a_disk_stops_no_publisher(self):
+        self.start_on_disks(160)
+        small_disks.fill(self.cluster['n1'], leave=100 * MIB)
+        self.fill_with_failed_jobs(100)
+
+    def test_the_leader_makes_room_for_a_majority(self):
+        self.start_on_disks(100, 100, 400)
+        self.fill_with_failed_jobs(100)
+
+
+if __name__ == '__main__':
+    network.main()
