@@ -136,7 +136,7 @@ const struct command command_mailbox_redrive = {
     "mailboxes. A message that cannot move stays, and the command says why. Messages whose origin no\n"
     "broker has recorded stay too: those that were published or imported here.\n"
     "  --to MAILBOX  move them to all subscriptions of this mailbox, also those that never died.\n"
-    "                These keep their ids, and what is left of their own time to live\n"
+    "                These keep their ids, and their deadlines\n"
     "  --unverified  also trust the header mailroom-dead-mailbox, or x-death of messages from RabbitMQ\n"
     "                (within their virtual host). Any publisher can set these, so it lists the\n"
     "                targets first; on a terminal, it asks before it moves anything\n"

@@ -253,7 +253,8 @@ static const char *unknown_field(json_t *object) {
                                          "id_base64", "priority",    "ttl_ms",      "due",        "headers",
                                          "deaths",    "mailbox",     "partition",   "offset",     "time",
                                          "attempt",   "state",       "body_size",   "n",          "last",
-                                         "crc",       "settled",     "redelivered", "replays",    NULL};
+                                         "crc",       "settled",     "redelivered", "replays",    "mailbox_ttl_ms",
+                                         NULL};
     const char *name;
     json_t *value;
     json_object_foreach(object, name, value) {
@@ -281,6 +282,7 @@ bool record_read(json_t *object, struct record *out) {
     m->id = get_text(out, object, "id", NULL);
     m->priority = (uint32_t)get_number(out, object, "priority", UINT8_MAX);
     m->ttl_ms = get_number(out, object, "ttl_ms", INT64_MAX);
+    out->mailbox_ttl_ms = get_number(out, object, "mailbox_ttl_ms", INT64_MAX);
     m->at_us = get_time(out, object, "due");
     read_headers(out, field_of(object, "headers"));
     read_deaths(out, field_of(object, "deaths"));

@@ -189,6 +189,7 @@ static void restore_line(struct importer *im, const struct record *line) {
 }
 
 static void import_line(struct importer *im, struct record *line) {
+    line->message.ttl_ms = ttl_shorter(line->message.ttl_ms, line->mailbox_ttl_ms);
     if (!fit_line(im, line)) {
         im->finished++;
     } else if (line->settled_count) {
@@ -377,7 +378,7 @@ const struct command command_mailbox_import = {
     "Restores bodies, keys, headers and attributes into a mailbox that exists. At a damaged or\n"
     "missing line it stops, and prints the line's number and how many messages were stored.\n"
     "Messages get new offsets and times; only 'mailroom restore' keeps those of a stream.\n"
-    "A message's own time to live goes on, so the message may expire at once.\n"
+    "A message keeps its deadline, so the message may expire at once.\n"
     "Subscriptions do not get what they had settled. If messages would be lost, it stores nothing.\n"
     "  --file F          read this file instead of standard input\n"
     "  --skip N          leave out the first N lines, to continue after an error\n"

@@ -4,6 +4,7 @@
 #define MAILROOM_CLI_BACKUP_SAVED_H
 
 #include "client/cli/backup/lines.h"
+#include "client/lib/core/details.h"
 
 struct saved_partition {
     uint64_t lines;       /* that are sound */
@@ -42,10 +43,5 @@ void saved_survey(struct saved *s, size_t *room, struct progress *progress);
 /* Visits the lines that the survey has counted. False: not all of them. */
 bool saved_read(struct saved *s, saved_visit visit, void *ctx);
 void saved_free(struct saved *s);
-
-/* The shorter of two times to live; 0: none. */
-static inline int64_t ttl_shorter(int64_t a, int64_t b) {
-    return a && (!b || a < b) ? a : b;
-}
 
 #endif

@@ -19,6 +19,11 @@ static inline int64_t ttl_ms_of(int64_t usec) {
     return usec == ATTRIBUTE_TTL_ZERO ? MR_TTL_ZERO : usec / USEC_MS + (usec % USEC_MS > 0);
 }
 
+/* The shorter of two times to live; 0: none. */
+static inline int64_t ttl_shorter(int64_t a, int64_t b) {
+    return a && (!b || a < b) ? a : b;
+}
+
 /* For mr_publication.ttl_ms: no consumer gets the message, and its mailbox treats it as expired. */
 #define TTL_OVER_MS (INT64_MIN + 1)
 

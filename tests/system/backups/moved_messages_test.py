@@ -63,6 +63,23 @@ class Moves(Case):
         self.assertCountEqual(consumer.communicate(timeout=harness.PATIENCE)[0].split(), ['undated', 'just-due'])
         self.assertCountEqual(bodies(self.cluster.consume(f'{self.name}.late', 2)), ['stale', 'overdue'])
 
+    def test_the_ttl_of_the_old_mailbox_is_a_deadline_too(self):
+        self.do('mailbox create @ --ttl 2h', 'mailbox create @.imported', 'mailbox create @.redriven',
+                'publish @ code', 'mailbox export @ --file old.jsonl')
+        deadline = datetime.datetime.fromisoformat(self.peek('@')[0]['time']).timestamp() + 2 * HOUR_S
+        self.do('mailbox import @.imported old.jsonl', 'mailbox redrive @ --to @.redriven')
+        for name in '@.imported', '@.redriven':
+            self.assertAlmostEqual(self.deadline(name), deadline, delta=TOLERANCE_S, msg=name)
+
+    def test_the_ttl_of_a_retry_queue_or_a_dead_letter_queue_is_none(self):
+        self.do('mailbox create @', 'mailbox create @.dead --ttl 2h',
+                'mailbox create @.wait --ttl 2h --dead-letter @.dead --dead-letter-on expired',
+                'publish @.wait rejected early')
+        self.do('consume @.wait --count 1', '--exec=exit 65', check=False)
+        until(lambda: self.peek('@.dead'), 'the dead letter')
+        self.do('mailbox redrive @.wait --to @', 'mailbox redrive @.dead --to @')
+        self.assertEqual([message.get('ttl_ms') for message in self.peek('@')], [None, None])
+
     def test_a_partly_settled_line_expires_too(self):
         self.do('mailbox create @', 'subscription create @ done')
         line = {'body': 'stale', 'time': ago(HOUR_S), 'ttl_ms': 60_000, 'settled': ['done']}
