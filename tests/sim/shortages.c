@@ -11,6 +11,7 @@
 
 #include <stdio.h>
 
+#include "asides.h"
 #include "check.h"
 #include "clients.h"
 #include "copies.h"
@@ -21,9 +22,10 @@
 
 enum {
     TICK_US = 100000,
-    SEEDS_OF_10000 = 1000, /* for each kind of shortage */
+    SEEDS_OF_10000 = 2000, /* for each kind of shortage, of those that can have asides */
+    REJECTED_OF_10000 = 2500,
     LIMIT_MIN = 4,
-    LIMIT_MAX = 80,
+    LIMIT_MAX = 30,
     FILES_US_MIN = 500000,
     FILES_US_MAX = 3000000
 };
@@ -96,14 +98,29 @@ static bool has_only_ordinary_clients(const struct sim *s) {
     return s->swarm.theme <= THEME_big && s->swarm.theme != THEME_jobs && !s->support && !s->swarm.copies;
 }
 
+static bool sets_rejects_aside(const struct sim *s, const struct box *b) {
+    return asides_take_rejects(s, b) && !dead_letters_wanted(&b->settings);
+}
+
 void shortages_start(struct sim *s) {
     struct shortages *t = &s->clients->shortages;
+    bool has_aside = false;
+    for (int i = 0; i < s->clients->boxes_count; i++)
+        has_aside |= sets_rejects_aside(s, clients_box(s, i));
+    if (!has_aside || !has_only_ordinary_clients(s))
+        return;
     t->rng = (struct rng){s->seed ^ UINT64_C(0x73686f7274)};
     t->limits = sim_chance(&t->rng, SEEDS_OF_10000);
     t->fills_disks = !t->limits && sim_chance(&t->rng, SEEDS_OF_10000);
     t->next_at = s->now + sim_between(&t->rng, 0, s->swarm.faults_duration * 3 / 4);
-    if ((t->limits || t->fills_disks) && has_only_ordinary_clients(s))
+    if (t->limits || t->fills_disks)
         sim_at(s, s->now, on_tick);
+}
+
+bool shortages_want_letter(struct sim *s, const struct box *b) {
+    struct shortages *t = &s->clients->shortages;
+    bool is_drawn = t->limits || t->fills_disks;
+    return is_drawn && !s->faults_over && sets_rejects_aside(s, b) && sim_chance(&t->rng, REJECTED_OF_10000);
 }
 
 bool shortages_done(struct sim *s, char *reason, size_t size) {

@@ -6,6 +6,8 @@
 #include "mailbox/entries.h"
 #include "sim.h"
 
+struct box;
+
 struct shortages {
     struct rng rng;
     bool limits, fills_disks; /* what the seed has drawn */
@@ -20,6 +22,8 @@ struct shortages {
 };
 
 void shortages_start(struct sim *s);
+/* Whether a consumer of this mailbox rejects its next job, so that the asides have much to lose. */
+bool shortages_want_letter(struct sim *s, const struct box *b);
 bool shortages_done(struct sim *s, char *reason, size_t size);
 /* The first replica writes this entry of a partition. */
 void shortages_written(struct process *p, uint64_t partition, const struct entry *e);
