@@ -3,6 +3,7 @@
 
 #include "base/minmax.h"
 #include "mailbox/dispatcher.h"
+#include "mailbox/drops.h"
 
 enum {
     IDS_LINGER_US = 10000000,   /* an idle partition frees expired ids at most this often */
@@ -96,6 +97,17 @@ static bool waits(const struct dispatcher *d, uint64_t offset) {
     return d->queues_count > 0;
 }
 
+/* Whether the second run of a job finds its successor due, but untouched. The ids do not have the successor's
+ * offset, so all messages since it has become due must still wait. */
+static bool is_second_run(const struct dispatcher *d, const uint64_t *taken, int64_t stamp, int64_t delay) {
+    bool has_run_earlier_copy = taken && taken[0] && taken[0] < (uint64_t)stamp;
+    int64_t since = time_after(stamp, delay);
+    if (!has_run_earlier_copy || d->ledger->deleted_until >= since || !d->queues_count)
+        return false;
+    uint64_t later_messages = d->ledger->next_offset - mailbox_seek(d->mailbox, since).offset;
+    return later_messages <= mailbox_waiting_tail(d->mailbox);
+}
+
 /* taken: the two numbers of Publish.taken. A later stamp may stand for this copy too: promotion gives a
  * scheduled message a new one, and a worker may have kept only an upper bound. */
 static bool is_taken(const struct dispatcher *d, const uint64_t *taken, int64_t stamp) {
@@ -131,9 +143,12 @@ bool ids_is_repeat(const struct dispatcher *d, const struct admitted *a, uint32_
         return false;
     if (!is_default)
         return true;
-    if (ids_is_newer(stored, purged, hash) || is_due(d, &copy, stamp))
+    if (ids_is_newer(stored, purged, hash))
         return false;
-    if (!a->taken || copy.delay) /* no worker gets a delayed copy before it is due */
+    const uint64_t *taken = a->taken ? &a->taken[2 * (size_t)position] : NULL;
+    if (is_due(d, &copy, stamp))
+        return is_second_run(d, taken, stamp, copy.delay);
+    if (!taken || copy.delay) /* no worker gets a delayed copy before it is due */
         return true;
-    return !is_taken(d, &a->taken[2 * (size_t)position], stamp);
+    return !is_taken(d, taken, stamp);
 }

@@ -11,7 +11,8 @@
  *
  * The leader does not remember who got which copy. A delivery has the log time of its messages, and the
  * worker sends that time with a message of the same id (Publish.taken). So the rule survives failovers and
- * reconnections. A job that runs twice names its own copy twice, so its second publish repeats the successor.
+ * reconnections. A job that runs twice names its own copy twice, so its second publish repeats the successor,
+ * also one that is due and still waits.
  */
 #ifndef MAILROOM_MAILBOX_DEDUP_H
 #define MAILROOM_MAILBOX_DEDUP_H

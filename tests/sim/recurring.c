@@ -112,7 +112,9 @@ static bool is_in_window(const struct job *j, const struct batch_header *h) {
 static void check_left_out(struct sim *s, const struct job *j, struct run *run) {
     require(s, j, j->copy.committed_at, "is left out, but was never stored");
     require(s, j, !j->copy.purged, "is left out as a repeat of a purged copy");
-    require(s, j, !j->delay || j->copy.offset == UINT64_MAX, "is left out, but its copy has become due");
+    bool is_due = j->delay && j->copy.offset != UINT64_MAX;
+    bool is_second_run = run && run->item.first_offset < j->copy.offset;
+    require(s, j, !is_due || is_second_run, "is left out, but its copy has become due");
     sim_count(s, run ? RARE_successor_repeated : RARE_job_repeated);
     if (!run || run->item.first_offset != j->copy.offset)
         return;

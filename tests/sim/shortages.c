@@ -95,7 +95,8 @@ static void on_tick(struct sim *s, struct event *e) {
 
 /* The other clients of these seeds expect no refusal for a full host. */
 static bool has_only_ordinary_clients(const struct sim *s) {
-    return s->swarm.theme <= THEME_big && s->swarm.theme != THEME_jobs && !s->support && !s->swarm.copies;
+    return s->swarm.theme <= THEME_big && s->swarm.theme != THEME_jobs && !s->support && !s->recurring &&
+           !s->swarm.copies;
 }
 
 static bool sets_rejects_aside(const struct sim *s, const struct box *b) {

@@ -128,9 +128,9 @@ void site_linger(struct gateway *g, usec_t until);
 bool site_uses_node(const struct gateway *g, const char *node);
 
 /* Replies to a Ping on any link. */
-void on_ping(
-    void *ctx, struct link *link, const void *header,
-    struct body *body); /* The virtual host of this mailbox or exchange exists, and is not being deleted. */
+void on_ping(void *ctx, struct link *link, const void *header, struct body *body);
+
+/* The virtual host of this mailbox or exchange exists, and is not being deleted. */
 bool gateway_has_host(const struct gateway *g, const char *stored_name);
 
 #endif

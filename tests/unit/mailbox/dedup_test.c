@@ -72,6 +72,19 @@ STORY(dedup, a_promotion_does_not_make_its_worker_miss_a_waiting_copy, DEFAULT()
     cr_expect(not(stores(w, LATER, (uint64_t[]){stamp_of(w, 0), 0})));
 }
 
+STORY(dedup, a_second_run_finds_a_successor_that_is_due_and_still_waits, DEFAULT()) {
+    cr_expect(stores(w, NOW, NULL));
+    const uint64_t first[] = {stamp_of(w, 0), 0};
+    world_attach(w, 'A', 1);
+    cr_expect(stores(w, LATER, first));
+    world_wait(w, 2 * USEC_S);
+    cr_expect(not(stores(w, LATER, first)));
+    world_attach(w, 'B', 1);
+    world_ack(w, 'B', 1, 1);
+    world_turn(w);
+    cr_expect(stores(w, LATER, first), "the successor has run");
+}
+
 STORY(dedup, a_job_that_runs_twice_has_one_successor, DEFAULT()) {
     cr_expect(stores(w, NOW, NULL));
     const uint64_t first[] = {stamp_of(w, 0), 0};
