@@ -249,12 +249,11 @@ static void read_place(struct record *r, json_t *object) {
 }
 
 static const char *unknown_field(json_t *object) {
-    static const char *const fields[] = {"body",      "body_base64", "key",         "key_base64", "id",
-                                         "id_base64", "priority",    "ttl_ms",      "due",        "headers",
-                                         "deaths",    "mailbox",     "partition",   "offset",     "time",
-                                         "attempt",   "state",       "body_size",   "n",          "last",
-                                         "crc",       "settled",     "redelivered", "replays",    "mailbox_ttl_ms",
-                                         NULL};
+    static const char *const fields[] = {
+        "body",    "body_base64", "key",     "key_base64",     "id",      "id_base64", "priority",
+        "ttl_ms",  "due",         "headers", "deaths",         "mailbox", "partition", "offset",
+        "time",    "attempt",     "state",   "body_size",      "n",       "last",      "crc",
+        "settled", "redelivered", "replays", "mailbox_ttl_ms", NULL};
     const char *name;
     json_t *value;
     json_object_foreach(object, name, value) {

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * While the faults last, an operator limits the virtual host of the clients, and lowers that limit. Or another
- * program fills all disks at once. The invariant `housed` counts the letters in the asides' log entries:
+ * While the faults last, an operator limits the virtual host of the clients, and lowers that limit. Or
+ * another program fills all disks at once. The invariant `housed` counts the letters in the asides' log
+ * entries:
  *
  *   a letter neither expires nor is purged, since no seed lasts for its age and nobody purges an aside;
  *   under a limit, the asides keep as many letters as that limit, or as they had before it was lowered;

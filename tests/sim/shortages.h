@@ -12,9 +12,9 @@ struct shortages {
     struct rng rng;
     bool limits, fills_disks; /* what the seed has drawn */
     bool had_small_disk;
-    usec_t next_at;           /* of the next lowering, or of the other program's files */
-    uint64_t limit;           /* max-messages, as last requested; 0: none was */
-    uint64_t protected;       /* so many letters must survive that limit */
+    usec_t next_at;                  /* of the next lowering, or of the other program's files */
+    uint64_t limit;                  /* max-messages, as last requested; 0: none was */
+    uint64_t protected;              /* so many letters must survive that limit */
     uint64_t written, written_bytes; /* all letters that a leader of an aside has stored */
     uint64_t committed, removed;     /* removed: for any reason */
     uint64_t shed;

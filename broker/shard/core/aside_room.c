@@ -10,12 +10,12 @@
 #include "testing/mutation.h"
 
 enum {
-    SEGMENT_US = 1,       /* pause of the disk's review, for each segment that it visits */
-    MEMORY_US = 1000000,  /* between two reviews of memory, which returns only with a checkpoint */
+    SEGMENT_US = 1,      /* pause of the disk's review, for each segment that it visits */
+    MEMORY_US = 1000000, /* between two reviews of memory, which returns only with a checkpoint */
     MEMORY_MARGIN_PART = 10,
     DISK_MARGIN_RESERVES = 2, /* the space of dropped letters takes a while to return */
-    REPORT_STEPS = 16,    /* siblings know a disk's use to this part of the reserve */
-    STATE_PART = 64       /* of an aside at a time, if its state is too large */
+    REPORT_STEPS = 16,        /* siblings know a disk's use to this part of the reserve */
+    STATE_PART = 64           /* of an aside at a time, if its state is too large */
 };
 
 struct room {

@@ -25,7 +25,7 @@ struct vhost_account {
     uint64_t announced_bytes;                        /* of `node`, as all peers know it during a shortage */
     size_t partitions;                               /* that point here */
     struct room_ceilings aside_ceilings;
-    bool is_logged;                                  /* its current shortage */
+    bool is_logged; /* its current shortage */
     UT_hash_handle hh;
 };
 

@@ -79,7 +79,8 @@ struct vhost_memory_use {
     const Mr__VhostMemory *shard, *node;
     struct room_ceilings *ceilings; /* for aside_room.c */
 };
-typedef void vhost_account_visit(struct shard *s, struct vhost_account *a, const struct vhost_memory_use *use);
+typedef void vhost_account_visit(struct shard *s, struct vhost_account *a,
+                                 const struct vhost_memory_use *use);
 void shares_each_account(struct shard *s, vhost_account_visit *visit);
 const Mr__VhostMemory *shares_largest(const struct vhost_list *list); /* NULL: the list is empty */
 

@@ -100,7 +100,8 @@ static const struct aside_orders *orders_at(struct shard *s, member_t member) {
 }
 
 /* Returns the mildest order that leaves a majority of the replicas with room. */
-static const Mr__AsideOrder *order_of_replicas(const struct hosted_partition *h, enum aside_shortage shortage) {
+static const Mr__AsideOrder *order_of_replicas(const struct hosted_partition *h,
+                                               enum aside_shortage shortage) {
     const struct replica_set *set = &h->record.current;
     const Mr__AsideOrder *orders[sizeof set->members / sizeof *set->members], *mildest = NULL;
     for (uint32_t i = 0; i < set->count; i++)

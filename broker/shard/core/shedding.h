@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * Asides give way in a shortage that asides have caused. Whoever sees all asides of a shortage divides what is
- * missing among them (cluster/allowance.h), and orders each to keep only so much:
+ * Asides give way in a shortage that asides have caused. Whoever sees all asides of a shortage divides what
+ * is missing among them (cluster/allowance.h), and orders each to keep only so much:
  *
  *   shortage                     the order comes from
  *   a virtual host's limit       this node's controller (stored.h)
