@@ -8,7 +8,7 @@ shard_core_plain_sources = files(
 # These files use testing/fault.h, so only they are compiled again when the tests are added to a build.
 shard_core_fault_sources = files('partition.c', 'from_gateways.c', 'from_peers.c')
 shard_core_sources = shard_core_plain_sources + shard_core_fault_sources
-shard_core_uses = [base, batch, mailbox, rlog, wire, replication]
+shard_core_uses = [base, batch, cluster, mailbox, rlog, wire, replication]
 shard_core_faults = static_library('shard_core_faults', shard_core_fault_sources,
   c_args: get_option('tests').allowed() ? ['-DMAILROOM_FAULTS'] : [],
   include_directories: root, dependencies: shard_core_uses)
