@@ -75,7 +75,7 @@ class Moves(Case):
         self.do('mailbox create @', 'mailbox create @.dead --ttl 2h',
                 'mailbox create @.wait --ttl 2h --dead-letter @.dead --dead-letter-on expired',
                 'publish @.wait rejected early')
-        self.do('consume @.wait --count 1', '--exec=exit 65', check=False)
+        self.do('consume @.wait --count 1 --exec "exit 65"', check=False)
         until(lambda: self.peek('@.dead'), 'the dead letter')
         self.do('mailbox redrive @.wait --to @', 'mailbox redrive @.dead --to @')
         self.assertEqual([message.get('ttl_ms') for message in self.peek('@')], [None, None])

@@ -100,9 +100,12 @@ class Disks(Shortage):
         self.start_on_disks(100)
         node = self.cluster['n1']
         self.fail_jobs('/', 'jobs', 70 * MIB // SIZE, SIZE)
+
+        def is_refused():
+            small_disks.fill(node, leave=4 * MIB)  # again, because the node may have freed some space
+            return 'disk' in self.do('--timeout 3s publish jobs x', check=False).stderr
         for _ in range(2):
-            until(lambda: small_disks.fill(node, leave=4 * MIB) or node.metric('mailroom_disk_full') == 2, 'no room')
-            self.assertIn('disk', self.do('--timeout 3s publish jobs x', check=False).stderr)
+            until(is_refused, 'a full disk')
             self.cluster.restart()
         small_disks.remove_filler(node)
         until(lambda: self.do('publish small x'), 'room')
