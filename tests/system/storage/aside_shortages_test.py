@@ -90,6 +90,39 @@ class Hosts(Shortage):
         self.assertEqual(self.letters('vh.shop.jobs'), 100)
 
 
+class Memory(Shortage):
+    def setUp(self):
+        super().setUp()
+        self.cluster = self.start(config={'limits': {'memory': '64MiB', 'message': '1MiB'}})
+        self.do('vhost create shop --max-bytes 1GiB',  # the limit prevents merging
+                'mailbox create vh.shop.jobs', 'mailbox create vh.shop.small')
+        self.fail_jobs('shop', 'small', 3)
+
+    def fill_share(self, mailbox):
+        self.do(f'mailbox create {mailbox} --durability none')
+        publish = f'--timeout 1s publish {mailbox} {"x" * SIZE} --count 20'
+        until(lambda: self.do(publish, check=False).returncode, 'a full share')
+
+    def test_a_backlog_takes_no_letter(self):
+        self.fail_jobs('shop', 'jobs', 1000)
+        self.fill_share('vh.shop.live')
+        self.fill_share('vh.other.live')
+        self.do('mailbox delete vh.other.live')
+        self.let_asides_give_way()
+        self.assertEqual(self.dropped('vh.shop.jobs'), 0)
+
+    def test_an_aside_that_fills_its_share_stops_no_publisher(self):
+        for host in 'one', 'two':  # they leave a small share
+            self.fill_share(f'vh.{host}.live')
+        self.fail_jobs('shop', 'jobs', 1000)
+        while not self.dropped('vh.shop.jobs'):
+            self.assertLess(self.letters('vh.shop.jobs'), 20000)
+            self.fail_jobs('shop', 'jobs', 1000)
+        self.await_warning('vh.shop.jobs', 'limits.memory')
+        self.assertGreater(self.letters('vh.shop.jobs'), 500)
+        self.assertEqual(self.letters('vh.shop.small'), 3)
+
+
 class Disks(Shortage):
     def start_on_disks(self, *sizes):
         self.cluster = small_disks.start(self, *sizes, config={'shards': 2})
