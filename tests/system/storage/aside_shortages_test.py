@@ -104,10 +104,8 @@ class Memory(Shortage):
         until(lambda: self.do(publish, check=False).returncode, 'a full share')
 
     def test_a_backlog_takes_no_letter(self):
-        self.fail_jobs('shop', 'jobs', 1000)
+        self.fail_jobs('shop', 'jobs', 2000)
         self.fill_share('vh.shop.live')
-        self.fill_share('vh.other.live')
-        self.do('mailbox delete vh.other.live')
         self.let_asides_give_way()
         self.assertEqual(self.dropped('vh.shop.jobs'), 0)
 
@@ -146,8 +144,8 @@ class Disks(Shortage):
         self.assertEqual(self.dropped('jobs'), 0)
 
     def test_a_backlog_takes_no_letter(self):
-        self.start_on_disks(100)
-        self.fail_jobs('/', 'jobs', 50 * MIB // SIZE, SIZE)
+        self.start_on_disks(120)
+        self.fail_jobs('/', 'jobs', 70 * MIB // SIZE, SIZE)
         until(lambda: small_disks.publish(self.cluster, 'small', 4, check=False).returncode, 'a full disk')
         self.do('mailbox purge small')
         until(lambda: self.do('publish small x'), 'room')
