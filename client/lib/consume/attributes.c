@@ -38,13 +38,15 @@ struct taken_job delivered_job(const mr_message *m) {
     const struct run *r = m->run;
     if (!r->copy_stamp)
         return (struct taken_job){0};
+    struct taken_place place = {r->consumer->worker, r->mailbox_id, r->partition};
+    struct taken_copy copy = {r->copy_stamp, mr_message_offset(m)};
     struct batch_string id = attributes_of(m).id;
-    if (!id.size)
+    if (!id.size) {
         id = redriven_id(m);
-    if (!id.size)
-        return (struct taken_job){0};
-    const struct taken_place place = {r->consumer->worker, r->mailbox_id, r->partition};
-    return taken_job_of(place, &m->view, id, (struct taken_copy){r->copy_stamp, mr_message_offset(m)});
+        place.partition = TAKEN_ANY_PARTITION;
+        copy.offset = r->partition;
+    }
+    return id.size ? taken_job_of(place, &m->view, id, copy) : (struct taken_job){0};
 }
 
 uint32_t mr_message_priority(const mr_message *message) {

@@ -135,12 +135,18 @@ struct taken_copy taken_find(struct taken_place place, const struct batch_messag
     if (!notes || !attributes_read(m->attributes, &a) || !a.id.size)
         return (struct taken_copy){0};
     struct taken_job job = taken_job_of(place, m, a.id, (struct taken_copy){0});
+    uint64_t returned_key =
+        key_of((struct taken_place){place.worker, place.mailbox, TAKEN_ANY_PARTITION}, a.id);
     struct taken_copy routed = {0};
     pthread_mutex_lock(&lock);
-    struct taken_copy copy = find(notes, job.key);
+    struct taken_copy copy = find(notes, job.key), returned = find(notes, returned_key);
     if (job.route_key && !attributes_timed(&a)) /* every mailbox knows when a scheduled copy is due */
         routed = find(notes, job.route_key);
     pthread_mutex_unlock(&lock);
+    if (returned.stamp > copy.stamp) {
+        bool is_comparable = returned.offset == place.partition || returned.offset == UNKNOWN;
+        copy = (struct taken_copy){is_comparable ? returned.stamp : INT64_MAX, UNKNOWN};
+    }
     if (!routed.stamp || routed.offset == place.mailbox)
         return copy;
     /* The stamp of another mailbox does not tell when this one has stored its copy. */

@@ -19,6 +19,10 @@
 
 enum { TAKEN_NOTES_KEPT = 32768 /* at least */, TAKEN_TEXT_BYTES = 128 };
 
+/* A job that has returned after its death may be in another partition than its id chooses. Its note has this
+ * partition, and the real one in place of the offset. */
+#define TAKEN_ANY_PARTITION UINT64_MAX
+
 struct taken_place {
     uint64_t worker; /* 0: the program; otherwise proxy_account.worker */
     uint64_t mailbox, partition;

@@ -176,5 +176,19 @@ class PluginQueues(harness.Case):
         until(lambda: 'x-message-deduplication that has no effect' in self.cluster['n1'].log())
 
 
+class Returns(harness.Case):
+    shared = dict(count=1)
+
+    def test_a_redriven_job_has_its_successor_in_any_partition(self):
+        self.do('mailbox create @ --partitions 4', 'publish @ tick --id job --count 12')
+        self.do('consume @ --count 12 --exec "exit 65"', check=False)
+        until(lambda: len(self.do('mailbox peek @.aside --count 20').stdout.split()) == 12, 'the letters')
+        self.do('mailbox redrive @.aside')
+        again = f'{harness.MAILROOM} publish {self.name} tick --id $MAILROOM_ID'
+        result = self.cluster.cli('consume', self.name, '--count=12', '--exec', again)
+        self.assertNotIn('left out', result.stderr)
+        self.assertEqual(len(self.cluster.consume(self.name, 12)), 12)
+
+
 if __name__ == '__main__':
     harness.main()
