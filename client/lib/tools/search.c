@@ -33,6 +33,7 @@ struct search {
     const char *origin;  /* not NULL: only the letters that have died in this mailbox match */
     bool is_moving;      /* a redrive holds a match of the pages so far */
     bool has_waited;     /* for a redrive */
+    bool has_lost_track; /* a redrive has taken matches out of the mailbox itself */
     bool revisits;       /* the walk may meet the matches again */
     mr_removed *removed; /* NULL: the call is a search. The other fields are for searches */
     Mr__Response *kept;  /* belongs to `info`, and has the matches */
@@ -244,8 +245,8 @@ static void search_letters(struct search *s, const mr_mailbox_info *origin, cons
         return;
     s->removed->dead_letters += count;
     NOTE(s->info, s->notes,
-         "the dead-letter queue '%s' still has %" PRIu64 " of them; it needs its own purge", queue->name,
-         count);
+         "the dead-letter queue '%s' still has %" PRIu64 " of them; purge it, and then this mailbox again",
+         queue->name, count);
 }
 
 static void search_dead_letter_queues(struct search *s, const mr_mailbox_info *m,
@@ -280,6 +281,7 @@ static int walk(struct search *s, const char *mailbox, mr_removed *counts) {
         return s->error.code;
     if (s->filter.flags & MR_ONLY_SCHEDULED || has_enough(s))
         return MR_OK;
+    s->has_lost_track = s->has_waited;
     const mr_mailbox_info *aside = aside_find(&s->view, shown->info, &s->error);
     bool is_real = aside && internal_in_force(aside->declared).aside;
     if (is_real)
@@ -293,7 +295,11 @@ static int walk(struct search *s, const char *mailbox, mr_removed *counts) {
     search_dead_letter_queues(s, shown->info, aside);
     if (s->filter.flags & MR_DRY_RUN || has_enough(s)) /* a dry run would count the new messages twice */
         return MR_OK;
-    return revisit(s, shown->info, is_real && !is_aside_unsearched ? aside : NULL, counts);
+    if (revisit(s, shown->info, is_real && !is_aside_unsearched ? aside : NULL, counts) || !s->has_lost_track)
+        return s->error.code;
+    return error_set(&s->error, MR_EBUSY,
+                     "a redrive has moved some of the messages out of '%.60s': purge their new mailbox too",
+                     mailbox);
 }
 
 /* ---- the calls ---- */

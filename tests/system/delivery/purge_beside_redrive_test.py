@@ -38,6 +38,15 @@ class HeldLetters(Steps):
         self.do(f'publish {self.jobs} later --key k')
         self.assertEqual(self.bodies(self.jobs), ['later'])
 
+    def test_a_purge_of_the_redriven_mailbox_fails_if_a_copy_has_left(self):
+        self.begin_redrive()
+        purge = self.cluster.background(f'--timeout 60s mailbox purge {self.jobs}.aside --key k',
+                                        stderr=subprocess.PIPE)
+        until(lambda: not self.do(f'mailbox peek {self.jobs} --key k').stdout, 'the removal of the letter')
+        self.do(f'vhost update {self.host} --max-messages 100')
+        self.assertIn('purge their new mailbox too', purge.communicate(timeout=harness.PATIENCE)[1])
+        self.assertNotEqual(purge.returncode, 0)
+
     def test_each_purge_fails_while_the_copy_may_arrive(self):
         redrive = self.begin_redrive()
         for mailbox in self.jobs, self.jobs, f'{self.jobs}.aside':
