@@ -249,11 +249,33 @@ static void read_place(struct record *r, json_t *object) {
 }
 
 static const char *unknown_field(json_t *object) {
-    static const char *const fields[] = {
-        "body",    "body_base64", "key",     "key_base64",     "id",      "id_base64", "priority",
-        "ttl_ms",  "due",         "headers", "deaths",         "mailbox", "partition", "offset",
-        "time",    "attempt",     "state",   "body_size",      "n",       "last",      "crc",
-        "settled", "redelivered", "replays", "mailbox_ttl_ms", NULL};
+    static const char *const fields[] = {"body",
+                                         "body_base64",
+                                         "key",
+                                         "key_base64",
+                                         "id",
+                                         "id_base64",
+                                         "priority",
+                                         "ttl_ms",
+                                         "due",
+                                         "headers",
+                                         "deaths",
+                                         "mailbox",
+                                         "partition",
+                                         "offset",
+                                         "time",
+                                         "attempt",
+                                         "state",
+                                         "body_size",
+                                         "n",
+                                         "last",
+                                         "crc",
+                                         "settled",
+                                         "redelivered",
+                                         "replays",
+                                         "mailbox_ttl_ms",
+                                         "expiry_is_death",
+                                         NULL};
     const char *name;
     json_t *value;
     json_object_foreach(object, name, value) {
@@ -282,6 +304,7 @@ bool record_read(json_t *object, struct record *out) {
     m->priority = (uint32_t)get_number(out, object, "priority", UINT8_MAX);
     m->ttl_ms = get_number(out, object, "ttl_ms", INT64_MAX);
     out->mailbox_ttl_ms = get_number(out, object, "mailbox_ttl_ms", INT64_MAX);
+    out->passes_on = json_is_true(field_of(object, "expiry_is_death"));
     m->at_us = get_time(out, object, "due");
     read_headers(out, field_of(object, "headers"));
     read_deaths(out, field_of(object, "deaths"));

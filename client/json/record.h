@@ -28,6 +28,7 @@ struct record {
     uint64_t offset;
     int64_t time_us;
     int64_t mailbox_ttl_ms; /* of the mailbox that it was exported from; 0: none */
+    bool passes_on;         /* that mailbox makes a dead letter of an expired message */
     size_t settled_count, replays_count;
     const char
         *settled[RECORD_SETTLED_MAX]; /* the settled names, then the labelled ones, as for mr_restore_add */

@@ -189,7 +189,8 @@ static void restore_line(struct importer *im, const struct record *line) {
 }
 
 static void import_line(struct importer *im, struct record *line) {
-    line->message.ttl_ms = ttl_shorter(line->message.ttl_ms, line->mailbox_ttl_ms);
+    bool may_be_delay = line->passes_on && !ttl_passes_on(&im->settings);
+    line->message.ttl_ms = may_be_delay ? 0 : ttl_shorter(line->message.ttl_ms, line->mailbox_ttl_ms);
     if (!fit_line(im, line)) {
         im->finished++;
     } else if (line->settled_count) {

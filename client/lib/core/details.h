@@ -5,6 +5,7 @@
 
 #include "base/units.h"
 #include "client/include/mailroom.h"
+#include "model/removal.h"
 #include "proto/attributes.h"
 
 /* The attributes that the program gets as C strings. Their bytes follow the deaths. */
@@ -22,6 +23,12 @@ static inline int64_t ttl_ms_of(int64_t usec) {
 /* The shorter of two times to live; 0: none. */
 static inline int64_t ttl_shorter(int64_t a, int64_t b) {
     return a && (!b || a < b) ? a : b;
+}
+
+/* In such a mailbox, a time to live may be a delay, after which the message moves on. So a move into a
+ * mailbox that drops expired messages removes the time to live. */
+static inline bool ttl_passes_on(const struct mailbox_settings *s) {
+    return dead_letters_wanted(s) && s->dead_letter_on & DEAD_LETTER_ON_EXPIRED;
 }
 
 /* For mr_publication.ttl_ms: no consumer gets the message, and its mailbox treats it as expired. */

@@ -80,6 +80,19 @@ class Moves(Case):
         self.do('mailbox redrive @.wait --to @', 'mailbox redrive @.dead --to @')
         self.assertEqual([message.get('ttl_ms') for message in self.peek('@')], [None, None])
 
+    def test_a_delay_is_kept_only_by_a_mailbox_that_passes_expired_messages_on(self):
+        waits = '--dead-letter @ --dead-letter-on expired'
+        self.do('mailbox create @', *(f'mailbox create @.{name} {waits}' for name in ('old', 'new')),
+                'publish @.old first second --ttl 2h', 'mailbox export @.old --file delays.jsonl')
+        for target in '@', '@.new':
+            self.do(f'mailbox import {target} delays.jsonl', f'mailbox redrive @.old --to {target} --count 1')
+        self.assertEqual([bool(message.get('ttl_ms')) for message in self.peek('@')], [False] * 3)
+        self.assertEqual([bool(message.get('ttl_ms')) for message in self.peek('@.new')], [True] * 3)
+
+    def test_an_export_is_no_use_of_its_mailbox(self):
+        self.do('mailbox create @ --expires 2s')
+        until(lambda: self.do('mailbox export @', check=False).returncode, 'the end of the mailbox')
+
     def test_a_partly_settled_line_expires_too(self):
         self.do('mailbox create @', 'subscription create @ done')
         line = {'body': 'stale', 'time': ago(HOUR_S), 'ttl_ms': 60_000, 'settled': ['done']}
