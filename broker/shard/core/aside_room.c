@@ -2,6 +2,7 @@
 #include "shard/core/aside_room.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 #include <xxhash.h>
 
@@ -39,12 +40,28 @@ static int64_t missing_in(const struct room *r, struct room_ceilings *c) {
     return MIN(r->used - c->used, r->asides - c->asides);
 }
 
-/* Each shard gives up its part. One with far less than the others is spared, and they make up for that. */
-static int64_t own_part(const struct shard *s, const struct room *r, int64_t missing) {
-    bool is_spared = r->own_asides * 2 * MAX(s->budget.shards, 1) < r->asides;
-    if (missing <= 0 || is_spared || r->asides <= 0)
+/* prefix: of the virtual host whose memory is meant; NULL: the disk is. */
+static int64_t asides_at(const struct peer *sibling, const char *prefix) {
+    const struct vhost_list *holdings = &sibling->share_report.holdings;
+    for (size_t i = 0; prefix && i < holdings->count; i++)
+        if (strcmp(holdings->items[i]->prefix, prefix) == 0)
+            return (int64_t)holdings->items[i]->aside_bytes;
+    return prefix ? 0 : sibling->aside_report.disk.aside_bytes;
+}
+
+/* The shard whose asides are the largest gives way. Reports lag, so shards that are close share the loss. */
+static int64_t own_part(const struct shard *s, const struct room *r, int64_t missing, const char *prefix) {
+    int64_t lag = r->margin / REPORT_STEPS, sharers = 1;
+    if (missing <= 0)
         return 0;
-    return (int64_t)((double)missing * (double)r->own_asides / (double)r->asides);
+    for (const struct peer *p = s->peers; p; p = p->hh.next) {
+        if (!p->sibling)
+            continue;
+        if (asides_at(p, prefix) > r->own_asides + lag)
+            return 0;
+        sharers += asides_at(p, prefix) >= r->own_asides - lag;
+    }
+    return missing / sharers;
 }
 
 /* ---- orders ---- */
@@ -77,11 +94,11 @@ static int64_t keep_of(struct shard *s, const struct aside_claim *c, enum aside_
     return letters - letters * (c->size - c->keep) / c->size;
 }
 
-/* account: only the asides of this virtual host give way; NULL: all do. */
+/* account, prefix: only the asides of this virtual host give way; NULL: all do. */
 static void give_orders(struct shard *s, const struct room *r, struct room_ceilings *ceilings,
-                        const struct vhost_account *account) {
+                        const struct vhost_account *account, const char *prefix) {
     enum aside_shortage shortage = account ? SHORT_OF_MEMORY : SHORT_OF_DISK;
-    int64_t missing = own_part(s, r, missing_in(r, ceilings));
+    int64_t missing = own_part(s, r, missing_in(r, ceilings), prefix);
     bool is_pressing = r->used > r->usable - r->margin / 4 * 3;
     struct aside_claim *claims = NULL;
     size_t count = 0, capacity = 0, given = 0;
@@ -174,7 +191,7 @@ static void review_disk(struct shard *s) {
                      .own_asides = s->shedding.bytes};
     if (r.asides > r.usable / 2)
         journal_measure(s->journal); /* the free space must be as new as the reports of the siblings */
-    give_orders(s, &r, &all->disk, NULL);
+    give_orders(s, &r, &all->disk, NULL, NULL);
 }
 
 /* ---- memory ---- */
@@ -187,7 +204,7 @@ static void review_vhost(struct shard *s, struct vhost_account *account, const s
                      .asides = (int64_t)use->node->aside_bytes,
                      .own_asides = (int64_t)use->shard->aside_bytes};
     if (s->aside_room.disk.is_known) /* so all shards of the node have started */
-        give_orders(s, &r, use->ceilings, account);
+        give_orders(s, &r, use->ceilings, account, use->node->prefix);
     else
         use->ceilings->is_known = false;
 }

@@ -2,6 +2,7 @@
 #include "shard/core/budget.h"
 
 #include "base/minmax.h"
+#include "mailbox/aside.h"
 #include "shard/core/core.h"
 #include "testing/mutation.h"
 
@@ -66,7 +67,8 @@ void budget_count(struct hosted_partition *h) {
         now.history_bytes = mailbox_is_history(h->partition->mailbox) ? now.backlog_bytes : 0;
         now.backlog_bytes = MAX(now.backlog_bytes, intake_promised_memory(h));
         now.id_bytes = mailbox_id_memory(h->partition->mailbox);
-        now.aside_bytes = shedding_gives_way(h) ? now.backlog_bytes - now.id_bytes : 0;
+        if (shedding_gives_way(h))
+            now.aside_bytes = mailbox_letter_memory(h->partition->mailbox) + journal_memory(s->journal, h->id);
         now.state_percent = h->partition->state_limit.percent;
         now.uncommitted_bytes = replica_uncommitted_bytes(r);
         now.cache_bytes = replica_cache_bytes(r) - now.uncommitted_bytes;

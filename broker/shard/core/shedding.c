@@ -80,7 +80,7 @@ void shedding_count(struct hosted_partition *h) {
         now = mailbox_stored(h->partition->mailbox);
     all->bytes += now.bytes - p->amount.bytes;
     p->amount = now;
-    p->step_bytes = now.messages ? mailbox_shed_step(h->partition->mailbox) : 0;
+    p->step_bytes = now.messages ? mailbox_shed_step(h->partition->mailbox, BY_BYTES) : 0;
     if (now.messages && !p->prev)
         DL_APPEND2(all->asides, h, shedding.prev, shedding.next);
     if (!now.messages && p->prev) {
@@ -117,13 +117,21 @@ static const Mr__AsideOrder *order_of_replicas(const struct hosted_partition *h,
     return mildest;
 }
 
-static bool counts_bytes(enum aside_shortage shortage) {
-    return shortage == SHORT_OF_BYTES || shortage == SHORT_OF_DISK;
+static enum letter_measure measure_of(enum aside_shortage shortage) {
+    if (shortage == SHORT_OF_BYTES)
+        return BY_WEIGHT;
+    return shortage == SHORT_OF_DISK ? BY_BYTES : BY_NUMBER;
+}
+
+static int64_t size_of(const struct hosted_partition *h, enum letter_measure measure) {
+    if (measure == BY_WEIGHT)
+        return h->stored.amount.bytes;
+    return measure == BY_BYTES ? h->shedding.amount.bytes : h->shedding.amount.messages;
 }
 
 /* NULL: the aside may keep all that it has. */
 static const Mr__AsideOrder *order_for(const struct hosted_partition *h, enum aside_shortage shortage) {
-    const struct partition_shedding *p = &h->shedding;
+    enum letter_measure measure = measure_of(shortage);
     const Mr__AsideOrder *order;
     if (shortage == SHORT_OF_MESSAGES || shortage == SHORT_OF_BYTES)
         order = order_in(stored_orders(h), h->id, shortage);
@@ -131,8 +139,10 @@ static const Mr__AsideOrder *order_for(const struct hosted_partition *h, enum as
         order = order_in(&h->shard->aside_room.orders, h->id, shortage);
     else
         order = order_of_replicas(h, shortage);
-    int64_t after_drop = counts_bytes(shortage) ? p->amount.bytes - p->step_bytes : p->amount.messages - 1;
-    return order && order->keep <= after_drop ? order : NULL;
+    if (!order)
+        return NULL;
+    int64_t after_drop = size_of(h, measure) - mailbox_shed_step(h->partition->mailbox, measure);
+    return order->keep <= after_drop ? order : NULL;
 }
 
 /* A letter counts twice while it moves into the aside, or out of it by a redrive. So a small excess counts
@@ -157,15 +167,11 @@ static void follow_orders(struct hosted_partition *h) {
     }
     if (!is_due(h, order))
         return;
-    struct stored_amount keep = {INT64_MAX, INT64_MAX};
-    if (counts_bytes(order->shortage))
-        keep.bytes = order->keep;
-    else
-        keep.messages = order->keep;
     usec_t now = shard_now(h->shard);
     shard_touch(h);
     h->shedding.why = causes[order->shortage];
-    h->shedding.unreported += mailbox_shed(h->partition->mailbox, keep, now, &h->partition->mailbox_effects);
+    h->shedding.unreported += mailbox_shed(h->partition->mailbox, measure_of(order->shortage), order->keep,
+                                           now, &h->partition->mailbox_effects);
     partition_run(h->partition, now);
 }
 

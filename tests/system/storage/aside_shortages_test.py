@@ -73,9 +73,22 @@ class Hosts(Shortage):
     def test_a_large_old_letter_makes_room_for_many_small_ones(self):
         self.do('vhost create shop --max-bytes 100KiB', 'mailbox create vh.shop.jobs')
         self.fail_jobs('shop', 'jobs', 3, size=30000)
-        self.fail_jobs('shop', 'jobs', 40, size=1000)
+        self.fail_jobs('shop', 'jobs', 50, size=1000)
         self.await_warning('vh.shop.jobs', 'max-bytes')
-        self.assertEqual(self.letters('vh.shop.jobs'), 42)
+        self.assertEqual(self.letters('vh.shop.jobs'), 52)
+
+    def test_a_host_full_of_small_jobs_fits_into_its_asides(self):
+        self.do('vhost create shop --max-bytes 40KiB', 'mailbox create vh.shop.jobs')
+        self.fail_jobs('shop', 'jobs', 500)
+        self.let_asides_give_way()
+        self.assertEqual(self.letters('vh.shop.jobs'), 500)
+
+    def test_a_backup_from_after_a_lowering_is_restored_whole(self):
+        self.do('mailbox create vh.shop.jobs')
+        self.fail_jobs('shop', 'jobs', 100)
+        self.do('vhost update shop --max-messages 10', 'backup saved', 'vhost delete shop --yes', 'restore saved')
+        self.let_asides_give_way()
+        self.assertEqual(self.letters('vh.shop.jobs'), 100)
 
     def test_after_a_lowering_asides_only_stop_growing(self):
         self.do('mailbox create vh.shop.jobs')
@@ -162,6 +175,13 @@ class Disks(Shortage):
     def test_an_aside_that_fills_the_disk_stops_no_publisher(self):
         self.start_on_disks(100)
         self.fill_with_failed_jobs(100)
+
+    def test_a_smaller_aside_in_another_shard_loses_nothing(self):
+        self.start_on_disks(100)
+        self.fail_jobs('/', 'small', 25 * MIB // SIZE, SIZE)
+        self.fail_jobs('/', 'jobs', 100 * MIB // SIZE, SIZE)
+        self.await_warning('jobs', 'disk')
+        self.assertEqual(self.dropped('small'), 0)
 
     def test_an_aside_that_fills_the_rest_of_a_disk_stops_no_publisher(self):
         self.start_on_disks(160)
