@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Faults after which a node still answers: a stalled disk, a slow or narrow path, full memory. */
+#include "clients.h"
 #include "proto/batch_body.h"
 #include "shard/process.h"
 #include "sim.h"
@@ -99,6 +100,7 @@ void partial_memory_full(struct sim *s) {
     struct shard *shard = &p->shard->shard;
     shard->budget.backlog_limit = budget_node_backlog(&shard->budget) + SPARE_BYTES;
     shares_apply(shard, true);
+    s->clients->shortages.had_small_share = true;
 }
 
 void partial_fill_memory(struct process *p) {

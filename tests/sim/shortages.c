@@ -6,7 +6,8 @@
  *
  *   a letter neither expires nor is purged, since no seed lasts for its age and nobody purges an aside;
  *   under a limit, the asides keep as many letters as that limit, or as they had before it was lowered;
- *   without a limit, they give way only if their letters can have filled the reserve of a disk.
+ *   without a limit, they give way only if their letters can have filled the reserve of a disk, or
+ *   a share of memory that leaves almost no room for new letters.
  */
 #include "shortages.h"
 
@@ -159,7 +160,7 @@ void shortages_check_shed(struct sim *s, const struct partition *at, uint64_t le
     sim_count(s, RARE_letters_shed);
     bool may_have_filled_disk = t->had_small_disk && t->written_bytes > space_reserve(s);
     uint64_t beyond_limit = t->limit ? saturating_sub(t->written + t->asides - 1, t->protected) : 0;
-    if (t->shed > beyond_limit && !may_have_filled_disk)
+    if (t->shed > beyond_limit && !may_have_filled_disk && !t->had_small_share)
         sim_violation(s, "housed", "p%d gives way: %llu of %llu letters are shed, although %llu have room",
                       (int)at->id, (unsigned long long)t->shed, (unsigned long long)t->written,
                       (unsigned long long)(t->limit ? t->protected : t->written));

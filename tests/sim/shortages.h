@@ -11,7 +11,7 @@ struct box;
 struct shortages {
     struct rng rng;
     bool limits, fills_disks; /* what the seed has drawn */
-    bool had_small_disk;
+    bool had_small_disk, had_small_share;
     usec_t next_at;                  /* of the next lowering, or of the other program's files */
     uint64_t limit;                  /* max-messages, as last requested; 0: none was */
     uint64_t protected;              /* so many letters must survive that limit */

@@ -37,7 +37,8 @@ static int64_t missing_in(const struct room *r, struct room_ceilings *c) {
     c->used = allowance_ceiling(c->used, r->usable - r->margin, halfway);
     if (MUTATED(others_files_empty_asides))
         return r->used - (r->usable - r->margin);
-    return MIN(r->used - c->used, r->asides - c->asides);
+    bool drops_help = c->used < r->usable; /* otherwise publishers are refused for the lost room anyway */
+    return drops_help ? MIN(r->used - c->used, r->asides - c->asides) : 0;
 }
 
 /* prefix: of the virtual host whose memory is meant; NULL: the disk is. */
