@@ -68,7 +68,8 @@ void budget_count(struct hosted_partition *h) {
         now.backlog_bytes = MAX(now.backlog_bytes, intake_promised_memory(h));
         now.id_bytes = mailbox_id_memory(h->partition->mailbox);
         if (shedding_gives_way(h))
-            now.aside_bytes = mailbox_letter_memory(h->partition->mailbox) + journal_memory(s->journal, h->id);
+            now.aside_bytes =
+                mailbox_letter_memory(h->partition->mailbox) + journal_memory(s->journal, h->id);
         now.state_percent = h->partition->state_limit.percent;
         now.uncommitted_bytes = replica_uncommitted_bytes(r);
         now.cache_bytes = replica_cache_bytes(r) - now.uncommitted_bytes;

@@ -17,7 +17,8 @@ class Shortage(Steps):
         """Publishes jobs in batches of their own, rejects them, and waits until they have left their mailbox."""
         mailbox = queue if host == '/' else f'vh.{host}.{queue}'
         dead = self.count(mailbox, 'dead')
-        with self.cluster.running()[0].pika(virtual_host=host, blocked_connection_timeout=10) as connection:
+        node = self.cluster.running()[0]
+        with node.pika(virtual_host=host, blocked_connection_timeout=harness.PATIENCE) as connection:
             channel = connection.channel()
             channel.confirm_delivery()
             for number in range(dead, dead + count):
