@@ -11,8 +11,9 @@
 #include <stdint.h>
 
 #include "base/minmax.h"
+#include "base/units.h"
 
-/* What asides lack. Frames contain these numbers. */
+/* The kinds of room that asides can lack. Frames contain these numbers. */
 enum aside_shortage {
     SHORT_OF_MESSAGES, /* these two: in the virtual host */
     SHORT_OF_BYTES,
@@ -28,6 +29,30 @@ enum { ASIDE_ORDERS_MAX = 256 }; /* for one shortage. The other asides get their
 static inline int64_t allowance_ceiling(int64_t ceiling, int64_t limit, int64_t held) {
     return MAX(limit, MIN(ceiling, held));
 }
+
+struct shared_room { /* a node's disk, or a virtual host's part of its memory */
+    int64_t usable;  /* publishers are refused from this use on */
+    int64_t margin;  /* asides leave so much of that free */
+    int64_t used, asides;
+    int64_t own_asides; /* the part in the asking shard */
+};
+
+/* The parts of `usable` are measured at different times, so single values are too high or too low. */
+struct lasting_size {
+    int64_t size;
+    int64_t lowest, highest; /* of the values since */
+    usec_t since;
+};
+
+struct room_ceilings {
+    bool is_known; /* false: the next review takes what it finds as given */
+    int64_t used, asides;
+    struct lasting_size usable;
+};
+
+/* Returns how much the asides of the node must give up; 0 or less: nothing. If somebody else has taken a part
+ * of the margin, the node may still use half of the rest. */
+int64_t allowance_missing(const struct shared_room *r, struct room_ceilings *c, usec_t now);
 
 struct aside_claim {
     uint64_t partition;

@@ -8,7 +8,6 @@
 
 #include "base/xalloc.h"
 #include "shard/core/core.h"
-#include "testing/mutation.h"
 
 enum {
     SEGMENT_US = 1,      /* pause of the disk's review, for each segment that it visits */
@@ -18,28 +17,6 @@ enum {
     REPORT_STEPS = 16,        /* siblings know a disk's use to this part of the reserve */
     STATE_PART = 64           /* of an aside at a time, if its state is too large */
 };
-
-struct room {
-    int64_t usable; /* publishers are refused from this use on */
-    int64_t margin; /* asides leave so much of that free */
-    int64_t used, asides;
-    int64_t own_asides; /* the part in this shard */
-};
-
-/* Returns how much the asides of the node must give up; 0 or less: nothing. If somebody else has taken a part
- * of the margin, the node may still use half of the rest. */
-static int64_t missing_in(const struct room *r, struct room_ceilings *c) {
-    int64_t asides_limit = MAX(r->usable / 4 * 3, r->margin / 2);
-    int64_t halfway = r->used + MAX(r->usable - r->used, 0) / 2;
-    if (!c->is_known)
-        *c = (struct room_ceilings){true, r->used, r->asides};
-    c->asides = allowance_ceiling(c->asides, asides_limit, r->asides);
-    c->used = allowance_ceiling(c->used, r->usable - r->margin, halfway);
-    if (MUTATED(others_files_empty_asides))
-        return r->used - (r->usable - r->margin);
-    bool drops_help = c->used < r->usable; /* otherwise publishers are refused for the lost room anyway */
-    return drops_help ? MIN(r->used - c->used, r->asides - c->asides) : 0;
-}
 
 /* prefix: of the virtual host whose memory is meant; NULL: the disk is. */
 static int64_t asides_at(const struct peer *sibling, const char *prefix) {
@@ -51,7 +28,8 @@ static int64_t asides_at(const struct peer *sibling, const char *prefix) {
 }
 
 /* The shard whose asides are the largest gives way. Reports lag, so shards that are close share the loss. */
-static int64_t own_part(const struct shard *s, const struct room *r, int64_t missing, const char *prefix) {
+static int64_t own_part(const struct shard *s, const struct shared_room *r, int64_t missing,
+                        const char *prefix) {
     int64_t lag = r->margin / REPORT_STEPS, sharers = 1;
     if (missing <= 0)
         return 0;
@@ -96,10 +74,10 @@ static int64_t keep_of(struct shard *s, const struct aside_claim *c, enum aside_
 }
 
 /* account, prefix: only the asides of this virtual host give way; NULL: all do. */
-static void give_orders(struct shard *s, const struct room *r, struct room_ceilings *ceilings,
+static void give_orders(struct shard *s, const struct shared_room *r, struct room_ceilings *ceilings,
                         const struct vhost_account *account, const char *prefix) {
     enum aside_shortage shortage = account ? SHORT_OF_MEMORY : SHORT_OF_DISK;
-    int64_t missing = own_part(s, r, missing_in(r, ceilings), prefix);
+    int64_t missing = own_part(s, r, allowance_missing(r, ceilings, shard_now(s)), prefix);
     bool is_pressing = r->used > r->usable - r->margin / 4 * 3;
     struct aside_claim *claims = NULL;
     size_t count = 0, capacity = 0, given = 0;
@@ -185,11 +163,11 @@ static void review_disk(struct shard *s) {
     }
     int64_t reserve = (int64_t)journal_reserve(s->journal);
     int64_t space = (int64_t)MIN(journal_space(s->journal), (uint64_t)INT64_MAX / 4);
-    struct room r = {.usable = space + node.occupied_bytes - reserve,
-                     .margin = DISK_MARGIN_RESERVES * reserve,
-                     .used = node.needed_bytes,
-                     .asides = node.aside_bytes,
-                     .own_asides = s->shedding.bytes};
+    struct shared_room r = {.usable = space + node.occupied_bytes - reserve,
+                            .margin = DISK_MARGIN_RESERVES * reserve,
+                            .used = node.needed_bytes,
+                            .asides = node.aside_bytes,
+                            .own_asides = s->shedding.bytes};
     if (r.asides > r.usable / 2)
         journal_measure(s->journal); /* the free space must be as new as the reports of the siblings */
     give_orders(s, &r, &all->disk, NULL, NULL);
@@ -199,11 +177,11 @@ static void review_disk(struct shard *s) {
 
 static void review_vhost(struct shard *s, struct vhost_account *account, const struct vhost_memory_use *use) {
     uint64_t usable = use->node->share_bytes ? use->node->share_bytes : s->budget.backlog_limit;
-    struct room r = {.usable = (int64_t)usable,
-                     .margin = (int64_t)usable / MEMORY_MARGIN_PART,
-                     .used = (int64_t)(use->node->stored_bytes + use->node->exchange_bytes),
-                     .asides = (int64_t)use->node->aside_bytes,
-                     .own_asides = (int64_t)use->shard->aside_bytes};
+    struct shared_room r = {.usable = (int64_t)usable,
+                            .margin = (int64_t)usable / MEMORY_MARGIN_PART,
+                            .used = (int64_t)(use->node->stored_bytes + use->node->exchange_bytes),
+                            .asides = (int64_t)use->node->aside_bytes,
+                            .own_asides = (int64_t)use->shard->aside_bytes};
     if (s->aside_room.disk.is_known) /* so all shards of the node have started */
         give_orders(s, &r, use->ceilings, account, use->node->prefix);
     else

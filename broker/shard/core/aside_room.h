@@ -26,11 +26,6 @@ struct aside_report { /* of a peer */
     struct aside_orders orders;
 };
 
-struct room_ceilings {
-    bool is_known; /* false: the next review takes what it finds as given */
-    int64_t used, asides;
-};
-
 struct aside_room {
     bool has_started; /* the replicas have caught up once, so a larger aside has new letters */
     struct room_ceilings disk;

@@ -15,6 +15,48 @@ Test(allowance, a_lower_limit_takes_nothing) {
     cr_assert_eq(allowance_ceiling(400, 2000, 450), 2000);
 }
 
+struct node {
+    struct room_ceilings ceilings;
+    usec_t now;
+};
+
+/* The node has only asides. Returns what is missing after these reviews, which are 10 ms apart. */
+static int64_t review(struct node *n, int64_t usable, int64_t used, int reviews) {
+    const struct shared_room r = {.usable = usable, .margin = 120, .used = used, .asides = used};
+    int64_t missing = 0;
+    for (int i = 0; i < reviews; i++, n->now += 10 * USEC_MS)
+        missing = allowance_missing(&r, &n->ceilings, n->now);
+    return missing;
+}
+
+Test(allowance, wrong_measurements_leave_the_margin_as_it_is) {
+    struct node n = {0};
+    review(&n, 1000, 0, 1);
+    for (int i = 0; i < 100; i++) {
+        review(&n, i % 2 ? 1100 : 970, 880, 5);
+        review(&n, 1000, 880, 20);
+    }
+    cr_assert_eq(review(&n, 1000, 890, 1), 10);
+}
+
+Test(allowance, new_room_counts_at_once_and_takes_nothing_when_it_goes_again) {
+    struct node n = {0};
+    review(&n, 1000, 0, 1);
+    cr_assert_eq(review(&n, 1000, 900, 1), 20);
+    cr_assert_leq(review(&n, 2000, 1500, 1), 0);
+    cr_assert_leq(review(&n, 2000, 1500, 500), 0);
+    for (int i = 0; i < 500; i++)
+        cr_assert_leq(review(&n, 1550, 1500, 1), 0);
+    cr_assert_eq(review(&n, 1550, 1535, 1), 10);
+}
+
+Test(allowance, lost_room_counts_at_once) {
+    struct node n = {0};
+    review(&n, 2000, 0, 1);
+    review(&n, 1000, 0, 1);
+    cr_assert_eq(review(&n, 1000, 890, 1), 10);
+}
+
 Test(allowance, equal_asides_with_one_letter_lose_only_what_is_missing) {
     struct aside_claim claims[] = {{1, 100, 100}, {2, 100, 100}, {3, 100, 100}};
     allowance_divide(claims, 3, 150, false);
