@@ -45,16 +45,40 @@ static bool has_other_use(const struct metadata *m, const char *name) {
     return as_target || exchanges_bindings_to(&m->exchanges, name) || (b && b->subscriptions_count > 1);
 }
 
+/* Returns the size that the aside needs for one subscription of a source with these settings. */
+static uint64_t bytes_needed(const struct mailbox_settings *s) {
+    return MAX(s->max_bytes ? s->max_bytes : ASIDE_BYTES, s->peak_bytes);
+}
+
+/* The same for the number of letters that the aside keeps whatever their size. */
+static uint64_t letters_needed(const struct mailbox_settings *s) {
+    return MAX(s->max_bytes ? 0 : s->max_messages, s->peak_messages);
+}
+
+/* A mailbox keeps its messages when its limit is lowered, and its aside may be created only later. */
+static void remember_peaks(const struct mailbox_settings *before, struct mailbox_settings *next) {
+    next->peak_bytes = next->peak_messages = 0;
+    if (!before || !aside_is_wanted(next))
+        return;
+    if (bytes_needed(before) > bytes_needed(next))
+        next->peak_bytes = bytes_needed(before);
+    if (letters_needed(before) > letters_needed(next))
+        next->peak_messages = letters_needed(before);
+}
+
 void asides_derive(const struct metadata *m, const char *mailbox, const struct declaration *d,
                    struct mailbox_settings *in_force) {
     in_force->aside_taken = is_name_taken(m, mailbox, in_force);
-    if (!in_force->aside || !past_asides_follow(m))
+    if (!past_asides_follow(m))
+        return;
+    const struct metadata_mailbox *before = metadata_mailbox_named(m, mailbox);
+    remember_peaks(before ? &before->settings : NULL, in_force);
+    if (!in_force->aside)
         return;
     const struct metadata_mailbox *source = asides_source(m, mailbox);
-    const struct metadata_mailbox *before = metadata_mailbox_named(m, mailbox);
     in_force->source_messages = before ? before->settings.source_messages : 0;
-    if (source && !source->settings.max_bytes) {
-        uint64_t letters = asides_room_for(source, source->settings.max_messages);
+    if (source) {
+        uint64_t letters = asides_room_for(source, letters_needed(&source->settings));
         in_force->source_messages = MAX(in_force->source_messages, letters);
     }
     /* Only partition 0 decides the end. A program that has declared a queue expects the queue to stay. */
@@ -73,12 +97,12 @@ bool asides_is_created(const struct metadata *m, const struct command *create) {
     return past_has_safe_defaults(m) && is_claimed && aside_may_be(s);
 }
 
-/* The source may be NULL. */
-static uint64_t default_bytes(const struct metadata *m, const struct metadata_mailbox *source) {
-    uint64_t limit = source ? source->settings.max_bytes : 0;
-    if (!limit)
+uint64_t asides_default_bytes(const struct metadata *m, const struct metadata_mailbox *source) {
+    if (!source)
         return ASIDE_BYTES;
-    return past_asides_follow(m) ? asides_room_for(source, limit) : limit;
+    uint64_t bytes = bytes_needed(&source->settings);
+    bool has_limit = source->settings.max_bytes || source->settings.peak_bytes;
+    return has_limit && past_asides_follow(m) ? asides_room_for(source, bytes) : bytes;
 }
 
 /* Only a mailbox with enough replicas may expire. An aside with fewer ends as a leftover. */
@@ -109,7 +133,7 @@ void asides_take_defaults(const struct metadata *m, const char *name, struct dec
     if (!(named & SETTING_BIT(ttl)))
         s->ttl = ASIDE_AGE_US;
     if (!(named & SETTING_BIT(max_bytes)))
-        s->max_bytes = default_bytes(m, source);
+        s->max_bytes = asides_default_bytes(m, source);
     if (!(named & SETTING_BIT(overflow)) && !MUTATED(full_aside_refuses))
         s->overflow = OVERFLOW_DROP_OLDEST;
     if (named & ~SETTING_BIT(aside))
@@ -128,9 +152,9 @@ void asides_take_defaults(const struct metadata *m, const char *name, struct dec
 static bool grow_limit(const struct metadata *m, const struct metadata_mailbox *source,
                        struct declaration *d) {
     bool has_default = d->own.max_bytes && !(declaration_named(d) & SETTING_BIT(max_bytes));
-    if (!has_default || d->own.max_bytes >= default_bytes(m, source))
+    if (!has_default || d->own.max_bytes >= asides_default_bytes(m, source))
         return false;
-    d->own.max_bytes = default_bytes(m, source);
+    d->own.max_bytes = asides_default_bytes(m, source);
     return true;
 }
 

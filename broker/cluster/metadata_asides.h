@@ -17,6 +17,8 @@ void asides_derive(const struct metadata *m, const char *mailbox, const struct d
                    struct mailbox_settings *in_force);
 /* Returns a limit of the source for all its subscriptions, because each of them makes letters of its own. */
 uint64_t asides_room_for(const struct metadata_mailbox *source, uint64_t limit);
+/* Returns the size of a new aside that holds all that the source may still have. The source may be NULL. */
+uint64_t asides_default_bytes(const struct metadata *m, const struct metadata_mailbox *source);
 /* A creation makes an aside if it asks for one, or if NAME exists and claims the name. */
 bool asides_is_created(const struct metadata *m, const struct command *create);
 /* Sets the limits of a new aside, unless its creation names them. */

@@ -69,20 +69,27 @@ class Queues(Jobs):
         self.fail_all('limited', requeue=True)
         self.expect('limited.aside', ['job'])
 
-    def test_a_queue_that_cannot_have_an_aside_does_not_fill_up(self):
-        long = 'l' * 123
+    def test_a_queue_that_cannot_have_an_aside_keeps_its_jobs(self):
+        long = '注文' * 7
         self.declare('taken.aside')
-        self.declare('taken', **{'x-delivery-limit': 0, 'x-max-length-bytes': 1000, 'x-overflow': 'reject-publish'})
-        self.declare(long, **{'x-delivery-limit': 0})
-        for name, count, turns, most in ('taken', 9, 5, 10), (long, 600, 3, 1000):
-            for _ in range(turns):
-                self.feed(name, count, 100)
-                self.fail_all(name, requeue=True)
-            until(lambda: count <= self.count(name, 'dying') <= most, 'the drops')
+        self.declare('dead')
+        for name in 'taken', long:
+            self.declare(name, **{'x-delivery-limit': 0})
+            self.feed(name, 1500, 10)
+            self.fail_all(name, requeue=True)
         self.assertEqual(self.bodies('taken.aside'), [])
-        waiting = self.count('taken', 'dying')
-        self.do('mailbox delete taken.aside')
-        until(lambda: self.count('taken', 'dead') == waiting, 'the letters')
+        self.do('mailbox delete taken.aside', f'mailbox update {long} --dead-letter dead')
+        for name in 'taken', long:
+            until(lambda: not self.count(name, 'dying'), 'the letters')
+            self.assertEqual((self.count(name, 'dead'), self.count(name, 'dropped')), (1500, 0))
+
+    def test_such_a_queue_drops_only_by_its_own_limits(self):
+        for name, limit in ('l' * 123, {'x-max-length': 10}), ('b' * 123, {'x-max-length-bytes': 1000}):
+            self.declare(name, **{'x-delivery-limit': 0}, **limit)
+            for _ in range(5):
+                self.feed(name, 9, 100)
+                self.fail_all(name, requeue=True)
+            until(lambda: 9 <= self.count(name, 'dying') <= 10, 'the drops')
 
 
 class Sizes(Jobs):
@@ -101,6 +108,15 @@ class Sizes(Jobs):
         self.cluster.restart()
         self.fail_all(self.name, requeue=False)
         self.expect_letters(self.name, stored, purged=1)
+
+    def test_a_mailbox_fits_whose_limit_was_lowered_before_the_first_death(self):
+        for name, before in (f'{self.name}.limited', '--max-bytes 1MiB'), (f'{self.name}.unlimited', ''):
+            self.do(f'mailbox create {name} {before}')
+            self.feed(name, 500, 100)
+            self.do(f'mailbox update {name} --max-bytes 16KiB', f'mailbox update {name} --max-bytes 4KiB')
+            self.cluster.restart()
+            self.fail_all(name, requeue=False)
+            self.expect_letters(name, 500)
 
     def test_each_subscription_has_room(self):
         self.do('mailbox create @ --max-bytes 4KiB')

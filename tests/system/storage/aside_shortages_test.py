@@ -103,6 +103,20 @@ class Hosts(Shortage):
         until(lambda: self.dropped('vh.shop.jobs') >= 30, 'the drops')
         self.assertEqual(self.letters('vh.shop.jobs'), 100)
 
+    def test_after_a_lowering_a_redriven_job_may_fail_again(self):
+        self.do('mailbox create vh.shop.jobs')
+        self.fail_jobs('shop', 'jobs', 100)
+        self.do('vhost update shop --max-messages 10')
+        for dead in 108, 116, 124:
+            self.do('mailbox redrive vh.shop.jobs.aside --count 8')
+            self.reject('vh.shop.jobs', 8)
+            until(lambda: self.count('vh.shop.jobs', 'dead') == dead, 'the letters')
+        self.let_asides_give_way()
+        self.assertEqual(self.letters('vh.shop.jobs'), 100)
+        self.do('mailbox purge vh.shop.jobs.aside')
+        self.fail_jobs('shop', 'jobs', 30)
+        until(lambda: self.letters('vh.shop.jobs') == 10, 'the new limit')
+
 
 class Memory(Shortage):
     def setUp(self):
