@@ -115,11 +115,12 @@ enum err mailbox_remove(struct mailbox *m, const struct removal *in, struct remo
                         struct mailbox_effects *fx) {
     struct dispatcher *d = dispatcher_at(m, now, fx);
     struct encoder entry = {0};
-    *out = (struct removed){0};
+    bool has_stored = in->count && !in->matches->index;
+    *out = (struct removed){.moving = in->moving};
+    if ((has_stored || in->moving) && !dispatcher_knows_holders(d))
+        return ERR_BUSY;
     if (!in->count)
         return ERR_OK;
-    if (!in->matches->index && !dispatcher_knows_holders(d))
-        return ERR_BUSY;
     turn_propose_all(d); /* these entries may be about the same messages, and must come first in the log */
     for (const struct match *match = in->matches; match < in->matches + in->count; match++) {
         if (!match->index)

@@ -20,7 +20,8 @@ struct match {
 };
 bool mailbox_keeps(const struct mailbox *m, struct match match); /* it is scheduled, unsettled or retained */
 
-/* Whether a redrive holds this stored message, and so may yet publish a copy. */
+/* Whether a redrive holds this stored message, and so may yet publish a copy. A new leader assumes so until
+ * it knows the holders. */
 bool mailbox_is_moving(const struct mailbox *m, uint64_t offset);
 
 struct whereabouts {
@@ -40,6 +41,7 @@ struct removal {
     size_t count;
     struct batch_string id; /* not empty: the dedup window is to forget it */
     bool dry_run;
+    uint64_t moving; /* the matches for which mailbox_is_moving holds, also those that are removed already */
 };
 /* The result holds once all proposals so far are committed. ERR_BUSY: it is not known yet what consumers
  * hold. */

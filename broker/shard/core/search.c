@@ -125,10 +125,10 @@ static enum err remove_matches(struct hosted_partition *h, struct search *s) {
     struct batch_string id = {(const char *)s->what->id.data, s->what->id.len};
     if (MUTATED(key_frees_id) && !id.size) /* the simulator's keys are also ids */
         id = (struct batch_string){(const char *)s->what->key.data, s->what->key.len};
-    const struct removal in = {s->matches, s->count, id, s->what->dry_run && !MUTATED(dry_run_removes)};
+    bool is_dry_run = s->what->dry_run && !MUTATED(dry_run_removes);
+    const struct removal in = {s->matches, s->count, id, is_dry_run, s->moving};
     enum err code =
         mailbox_remove(h->partition->mailbox, &in, &s->removed, now, &h->partition->mailbox_effects);
-    s->removed.moving = s->moving;
     if (s->removed.is_partial) { /* the same page again */
         s->at.next = s->matches[0].index;
         s->at.position = 0;

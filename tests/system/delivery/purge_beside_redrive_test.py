@@ -67,6 +67,20 @@ class HeldLetters(Steps):
         self.assertEqual(self.cluster.json('mailbox purge', self.name, '--key=k')['aside'], 1)
 
 
+class Failover(Steps):
+    def test_a_purge_that_waits_for_a_new_leader_blames_no_redrive(self):
+        self.cluster = self.start(3)
+        self.do('mailbox create jobs', 'publish jobs held --key k', 'publish jobs other')
+        leader = self.cluster.leader('jobs')
+        worker = leader.background('consume jobs --no-ack --count 3', stderr=subprocess.DEVNULL)
+        self.assertEqual(worker.stdout.readline(), 'held\n')
+        harness.freeze(worker)  # the new leader waits for this worker's claims
+        self.assertEqual(self.cluster.json('mailbox purge jobs --key k')['running'], 1)
+        leader.kill()
+        self.assertEqual(self.cluster.json('mailbox purge jobs --key k')['stored'], 0)
+        self.assertEqual(self.bodies('jobs'), ['other'])
+
+
 class FastRedrive(Steps):
     LETTERS, KEYS = 20_000, 20
 

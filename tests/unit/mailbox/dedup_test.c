@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* What the default dedup window takes for a retry. */
+/* The default dedup window leaves out retries, and nothing else. */
 #include <criterion/criterion.h>
 #include <criterion/new/assert.h>
 
