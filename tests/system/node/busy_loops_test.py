@@ -1,4 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
+# tests/run: alone
 """The sandbox lets a busy loop keep its timer. A refusal would only make the node slower, without an error."""
 
 import contextlib

@@ -26,8 +26,7 @@ DEPLOY = harness.ROOT / 'deploy'
 STAGES = {stage.split('\n')[0].partition(' AS ')[2]: dict(re.findall(r'^([A-Z]+) (.*)', stage, re.M))
           for stage in (DEPLOY / 'Containerfile').read_text().replace('\\\n', '').split('\nFROM ')[1:]}
 IMAGE = {**STAGES['node'], **STAGES['']}
-IMAGE_ENV, RABBITMQ_ENV = (dict(word.split('=', 1) for word in shlex.split(stage['ENV']))
-                           for stage in (IMAGE, STAGES['rabbitmq']))
+IMAGE_ENV = dict(word.split('=', 1) for word in shlex.split(IMAGE['ENV']))
 COMMAND = json.loads(IMAGE['ENTRYPOINT']) + json.loads(IMAGE['CMD'])
 
 
@@ -64,7 +63,7 @@ class Engine(harness.Case):
                   *([f'mount -t overlay -o lowerdir={etc}:/etc none /etc'] if etc else []),
                   *(f'mkdir -p {to}; mount --bind {of} {to}' for of, to in [(data, IMAGE['VOLUME']), *mounts]),
                   'mount -o remount,bind,ro /', 'exec "$@"']
-        environment = {**IMAGE_ENV, **(RABBITMQ_ENV if root else {}), **environment}
+        environment = {**IMAGE_ENV, **environment}
         variables = [f'{k}={v}' for k, v in environment.items()] + self.paths
         self.log = self.place.folder / f'{name}-{next(self.starts)}.log'
         log = self.enterContext(self.log.open('w'))
