@@ -15,6 +15,7 @@ class Closes(Hosts):
     def test_above_the_limit_the_largest_host_loses_its_largest_connections(self):
         self.limit('1GiB')
         small = self.store('a', 'q', 1, 10)
+        self.node.cli('vhost create b')
         other = self.connect('b', spec.Tx.Select())
         other.publish('', 'nowhere', 14, bytes(MIB))
         for _ in range(15):
