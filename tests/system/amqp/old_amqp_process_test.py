@@ -242,10 +242,10 @@ class Generations(harness.Case):
         node.cli('node upgrade n1 --binary next')
         self.assertEqual([p['version'] for p in old_processes(node)], ['0.0.9'])
         node.cli('mailbox create plain')
-        self.assertEqual((node.data / 'level').read_text().split()[0], '9')
+        self.assertEqual((node.data / 'level').read_text().split()[0], '10')
         channel.connection.close()
         until(lambda: node.cli('cluster finish-upgrade', check=False).returncode == 0, 'the end of the trial')
-        until(lambda: (node.data / 'level').read_text().split()[0] == '10', 'the new release level')
+        until(lambda: (node.data / 'level').read_text().split()[0] == '11', 'the new release level')
 
 
 if __name__ == '__main__':
