@@ -77,29 +77,33 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
 
 /* ---- seeds: a mailbox with some batches ---- */
 
+/* index NULL: the mailbox has durability none, and so no log. */
 static void apply_effects(struct mailbox *m, struct mailbox_effects *fx, uint64_t *index) {
     for (size_t i = 0; i < fx->count; i++) {
         if (fx->items[i].type != MAILBOX_PROPOSE)
             continue;
-        struct entry entry = {.index = ++*index,
+        struct entry entry = {.index = index ? ++*index : 0,
                               .epoch = 1,
                               .type = fx->items[i].propose.type,
                               .body = body_keep(fx->items[i].propose.body)};
         struct mailbox_effects more = {0};
-        mailbox_apply(m, &entry, 1000, &more);
+        if (!index)
+            mailbox_commit(m, &fx->items[i], 1000, &more);
+        else
+            mailbox_apply(m, &entry, 1000, &more);
         body_drop(entry.body);
         mailbox_effects_free(&more);
     }
     mailbox_effects_clear(fx);
 }
 
-static void fill(struct mailbox *m, bool jobs) {
+static void fill(struct mailbox *m, bool jobs, bool has_log) {
     struct mailbox_effects fx = {0};
-    uint64_t index = 0;
+    uint64_t last = 0, *index = has_log ? &last : NULL;
     struct producer_id id = {{7}};
     mailbox_lead(m, 1, NULL, 0, 1000, 1000, 1000, &fx);
     mailbox_allow(m, USEC_NEVER, 1000, &fx);
-    apply_effects(m, &fx, &index);
+    apply_effects(m, &fx, index);
     for (uint64_t sequence = 1; sequence <= 4; sequence++) {
         struct batch_builder b = {0};
         struct batch_attributes a = {.delay = sequence == 4, .ttl = 9, .id = {"id", sequence == 1}};
@@ -110,7 +114,7 @@ static void fill(struct mailbox *m, bool jobs) {
         mailbox_publish(m, (struct mailbox_origin){0}, body, 1000, NULL, &fx);
         body_drop(body);
         batch_builder_free(&b);
-        apply_effects(m, &fx, &index);
+        apply_effects(m, &fx, index);
     }
     mailbox_effects_free(&fx);
 }
@@ -123,7 +127,7 @@ static void seed_saved(void) {
     settings_default(&o.settings);
     o.settings.durability = DURABILITY_NONE;
     struct mailbox *m = mailbox_new(&o);
-    fill(m, false);
+    fill(m, false, false);
     encode_u8(&e, 2);
     mailbox_save_batches(m, &after, SIZE_MAX, &e);
     struct body *ledger = mailbox_save_ledger(m, 1000, &fx);
@@ -139,7 +143,7 @@ void fuzz_seeds(void) {
     seed_saved();
     for (int jobs = 0; jobs < 2; jobs++) {
         struct mailbox *m = fresh(jobs);
-        fill(m, jobs);
+        fill(m, jobs, true);
         encode_u8(&e, 1);
         mailbox_checkpoint(m, &e);
         fuzz_finish(&e);
