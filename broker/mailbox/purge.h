@@ -16,7 +16,11 @@ struct purging {
     uint64_t count;     /* see mailbox_purged */
 };
 
-void purge_stored(struct dispatcher *d); /* begins to purge all but the scheduled messages */
+/* Each of these begins a purge. purge_stored spares the scheduled messages, and proposes nothing before the
+ * next turn; false: there is nothing to begin. */
+bool purge_stored(struct dispatcher *d);
+void purge_all(struct dispatcher *d);
+void purge_ready(struct dispatcher *d, uint64_t subscription);
 void purge_replay(struct dispatcher *d, uint64_t subscription,
                   uint64_t end); /* what waits below this offset */
 void purge_turn(struct dispatcher *d);
