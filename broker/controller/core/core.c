@@ -135,6 +135,13 @@ void controller_sent(struct controller *c) {
 
 /* ---- links ---- */
 
+bool shards_up(struct shard_peer *s, struct link *link, member_t member, uint32_t level) {
+    if (!shards_take_link(s, link, member, level))
+        return false;
+    forming_check(s->link.controller);
+    return true;
+}
+
 void controller_link_add(struct controller *c, struct controller_link *l) {
     l->controller = c;
     l->id = ++c->last_link;
@@ -247,6 +254,11 @@ void controller_beat(struct controller *c) {
 
 /* After new metadata is applied, send heartbeats at once: a controller may wait for this before it replies to
  * a request. */
+static void catch_up_within(struct controller *c, usec_t timeout) {
+    if (timeout)
+        requests_catch_up(c, &(struct request_terms){.from = FROM_SELF, .timeout = timeout, .renews = true});
+}
+
 void controller_turn(struct controller *c) {
     controller_history_turn(c);
     promotion_turn(c);
@@ -254,10 +266,10 @@ void controller_turn(struct controller *c) {
     group_turn(c);
     shards_turn(c);
     shards_pace_policies(c);
-    safe_point_turn(c);
+    catch_up_within(c, safe_point_turn(c));
     stored_sums_turn(c);
     exchanges_turn(c);
-    leases_turn(c);
+    catch_up_within(c, leases_turn(c));
     if (c->beat_wanted)
         heartbeat_send(c);
     else if (exchanges_visible_index(c) != c->applied_sent)

@@ -155,7 +155,8 @@ static uint32_t free_place(const struct safe_point *s) {
     return place;
 }
 
-static void advance_round(struct controller *c, const struct metadata_node *own) {
+/* Returns true if the round waits for this node to catch up. */
+static bool advance_round(struct controller *c, const struct metadata_node *own) {
     struct safe_point *s = &c->safe_point;
     usec_t now = controller_now(c);
     if (s->stage == SAFE_FLUSHES) {
@@ -169,26 +170,25 @@ static void advance_round(struct controller *c, const struct metadata_node *own)
     if (s->stage == SAFE_RESTS && now >= s->began_at + ROUND_US && may_begin(c))
         begin_round(c);
     if (s->stage == SAFE_RESTS || now < s->repeat_at)
-        return;
+        return false;
     s->repeat_at = now + (s->stage == SAFE_COPIES ? REPEAT_US : CATCH_UP_US);
     if (s->stage == SAFE_COPIES)
         tell_shards(c, NEW(round, .number = s->round, .began = s->began_wall, .place = s->place));
-    else
-        requests_catch_up(
-            c, &(struct request_terms){.from = FROM_SELF, .timeout = CATCH_UP_US_MAX, .renews = true});
+    return s->stage != SAFE_COPIES;
 }
 
-void safe_point_turn(struct controller *c) {
+usec_t safe_point_turn(struct controller *c) {
     struct safe_point *s = &c->safe_point;
     const struct metadata_node *own = metadata_node_of(c->metadata, c->self, NULL);
     if (!metadata_stands_by(c->metadata, own) || c->stopping) {
         s->stage = SAFE_RESTS;
         s->marked = 0;
         memset(s->waiting, 0, sizeof s->waiting);
-        return;
+        return 0;
     }
-    advance_round(c, own);
+    bool must_catch_up = advance_round(c, own);
     release_safe_marks(c);
+    return must_catch_up ? CATCH_UP_US_MAX : 0;
 }
 
 /* ---- the state ---- */

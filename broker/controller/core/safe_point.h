@@ -58,7 +58,8 @@ struct marks_seen {
     uint64_t running, finished;
 };
 
-void safe_point_turn(struct controller *c); /* after the own shards have got their records */
+/* Returns the time within which this node has to catch up with the leader; 0: that is not due. */
+usec_t safe_point_turn(struct controller *c); /* after the own shards have got their records */
 void safe_point_caught_up(struct controller *c, usec_t asked_at);
 Mr__StandbyProgress *
 safe_point_progress(struct controller *c); /* as a message part; NULL: there are no sites */

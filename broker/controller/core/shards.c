@@ -509,7 +509,7 @@ void shards_own_up(struct controller *c, unsigned index, const char *url) {
     dial(c, add(c, 0, index, true), url);
 }
 
-bool shards_up(struct shard_peer *s, struct link *link, member_t member, uint32_t level) {
+bool shards_take_link(struct shard_peer *s, struct link *link, member_t member, uint32_t level) {
     struct controller *c = s->link.controller;
     if (!s->own && s->member != member)
         return false;
@@ -537,7 +537,6 @@ bool shards_up(struct shard_peer *s, struct link *link, member_t member, uint32_
         control_member(c->control, s->member, DETECTOR_UP, controller_now(c), &c->control_effects);
         group_run(c);
     }
-    forming_check(c);
     const char *known = s->numeric_address[0] ? s->numeric_address : s->url + strcspn(s->url, "/") + 2;
     const char *address = link_peer(s->link.link);
     if (!s->own && strcmp(known, address) != 0) {
