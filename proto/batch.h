@@ -30,7 +30,7 @@
  * Version 2 is for batches with attributes (attributes.h). Bit 0 of a message's flags
  * says that its first header, `mailroom`, holds them. Either all messages of a published batch have a delay
  * or a due time, and it is SCHEDULED, or none. Leaders also write batches without messages, and MOVED ones:
- * there, `after` is the size of a list that follows the messages (mailbox/entries.h).
+ * there, `after` is the size of a list that follows the messages (mailbox/ledger/entries.h).
  *
  * The messages of a RESTORED batch are numbered from after + 1 to `sequence`. A list follows them, and then
  * the list's size as u32. Each item says that a subscription has settled some of them: varint first number,

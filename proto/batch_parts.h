@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * A leader merges small retained batches into one (mailbox/merging.c). The merged batch has
+ * A leader merges small retained batches into one (mailbox/retention/merging.c). The merged batch has
  * BATCH_VERSION_MERGED, and `after` is the size of a list that follows its messages. The list has a part for
  * each source: varint (messages * 2 + unverified), varint microseconds since the previous stamp. The first
  * part counts from the batch's stamp.

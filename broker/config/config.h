@@ -37,7 +37,7 @@
  *   cluster.initial mapping name: host:port one of the two, not both
  *   cluster.join    list of host:port
  *   failure.*       durations               see config_defaults
- *   failure.avoid_sick_nodes  true, false   true: work leaves a sick node (controller/core/sickness.h)
+ *   failure.avoid_sick_nodes  true, false   true: work leaves a sick node (controller/core/nodes/sickness.h)
  *   limits.*        sizes                   see config_defaults
  *   tls.folder      path                    without it there is no TLS; files: supervisor/keys.h
  *   tls.mode        allow, prefer, require  require; the others while a cluster moves to TLS:

@@ -27,7 +27,7 @@ struct failure_times {
     usec_t round_trip_max; /* Longer round trips count as this long. */
 
     /* Silence after which a peer has failed */
-    usec_t election;           /* A controller stands for election; cluster/election.h has a minimum. */
+    usec_t election;           /* A controller stands for election; cluster/liveness/election.h has a minimum. */
     usec_t suspect;            /* A process is suspected. */
     usec_t dead;               /* A process counts as dead. */
     usec_t lost_touch;         /* A controller no longer relies on another one. */
@@ -40,7 +40,7 @@ struct failure_times {
 
     /* Leases, and waits that must outlast a failure */
     usec_t leader_lease; /* A follower promises this much to its leader. */
-    usec_t routes_lease; /* A node routes by its table of exchanges (controller/core/leases.c). */
+    usec_t routes_lease; /* A node routes by its table of exchanges (controller/core/status/leases.c). */
     usec_t failover;     /* The cluster notices a silent node, and elects another controller. */
     usec_t
         repeated_silence; /* Two silent connections within this time suggest that large packets get lost. */

@@ -15,7 +15,7 @@
 #include "base/log.h"
 #include "base/minmax.h"
 #include "base/xalloc.h"
-#include "cluster/past.h"
+#include "cluster/metadata/past.h"
 #include "controller/core/core.h"
 #include "controller/spare.h"
 #include "journal/patience.h"

@@ -11,7 +11,7 @@
 #ifndef MAILROOM_CONTROLLER_SPARE_H
 #define MAILROOM_CONTROLLER_SPARE_H
 
-#include "cluster/metadata.h"
+#include "cluster/metadata/metadata.h"
 
 /* Zeroed: the state of the file is not known. */
 struct spare {

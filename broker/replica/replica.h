@@ -2,7 +2,7 @@
 /*
  * One replica of one replicated log. It implements Raft's rules for logs (Ongaro & Ousterhout, "In
  * Search of an Understandable Consensus Algorithm", 2014, sections 5.3 and 5.4). Epochs are decided
- * elsewhere: by the controller's seals for a partition, by an election (cluster/election.h) for the
+ * elsewhere: by the controller's seals for a partition, by an election (cluster/liveness/election.h) for the
  * metadata group.
  *
  * Pure: each call is one event and adds effects, which the owner carries out in order. No call blocks
@@ -492,7 +492,7 @@ struct replica_snapshot {
     uint64_t base_index;
     /* replica_snapshot_head followed by the state machine's state at base_index. The peer's INSTALL and INSTALLED
      * have these bytes as `state`: they can be stored as a checkpoint, and read with replica_decode and then the
-     * state machine's restore (shard/core/partition.c). */
+     * state machine's restore (shard/core/partition/partition.c). */
     struct body *state;
     struct body *list;    /* of the live batches (batch_list.h); NULL in the metadata group */
     uint64_t batch_bytes; /* their sum */

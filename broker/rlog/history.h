@@ -25,8 +25,8 @@
 #include "replica/replica.h"
 
 #define HISTORY_ID (UINT64_MAX - 1)
-#define FENCE_ID   (UINT64_MAX - 3) /* another partition without a log: see controller/core/fence.h */
-#define MOVES_ID   (UINT64_MAX - 4) /* the same: see controller/core/moves.h */
+#define FENCE_ID   (UINT64_MAX - 3) /* another partition without a log: see controller/core/nodes/fence.h */
+#define MOVES_ID   (UINT64_MAX - 4) /* the same: see controller/core/nodes/moves.h */
 
 enum {
     HISTORY_STARTS_MAX = 64,

@@ -48,7 +48,7 @@ void links_identity(struct shard_process *p, Mr__Identity *out) {
     out->generation = p->shard.generation.number;
 }
 
-/* ---- generations (controller/core/fence.h) ---- */
+/* ---- generations (controller/core/nodes/fence.h) ---- */
 
 bool links_admit(struct process_link *l, const Mr__Identity *who) {
     const struct shard_process *p = l->process;

@@ -136,7 +136,7 @@ void child_ready(struct child *child);
 /* This process has caught up and does everything that its predecessor did, so the next process of the
  * node may be replaced. May be called again. */
 void child_settled(struct child *child);
-/* The controller's verdict on its node: see controller/core/readiness.c. */
+/* The controller's verdict on its node: see controller/core/status/readiness.c. */
 enum node_readiness {
     READINESS_UNKNOWN, /* none yet */
     READINESS_WAITING,

@@ -7,7 +7,7 @@
  *   lock     locked with flock while any process of the node lives; contains the pid
  *   shards   the number of shards; never changes
  *   owner    the node and its cluster; never changes (missing in folders of earlier releases:
- *            then controller/core/forming.c checks the metadata)
+ *            then controller/core/nodes/forming.c checks the metadata)
  *   level    the release level of the cluster's metadata (base/level.h), and a release that has
  *            it: earlier releases must not start here any more
  *   trial    the progress of an upgrade's trial (trial_file.h)

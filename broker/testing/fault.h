@@ -8,7 +8,7 @@
  *
  * If MAILROOM_FAULT_FILE is set, the fault lasts only while that file exists.
  *
- * MAILROOM_FAULT_STATE_BYTES replaces the size up to which a partition can be copied (shard/core/state_limit.h).
+ * MAILROOM_FAULT_STATE_BYTES replaces the size up to which a partition can be copied (shard/core/partition/state_limit.h).
  *
  * These macros only have an effect in builds with tests.
  */

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
  * A mailbox lingers when its lifetime is over, but its scheduled messages are not due yet
- * (mailbox/lifetime.c). The metadata record that as a number, which rises at each beginning and at each end.
+ * (mailbox/consumers/lifetime.c). The metadata record that as a number, which rises at each beginning and at each end.
  * So of two reports, the one with the higher number is the later one.
  */
 #ifndef MAILROOM_MODEL_LINGERING_H

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* What gateways and shards agree on about readers (broker/mailbox/readers.h). */
+/* What gateways and shards agree on about readers (broker/mailbox/consumers/readers.h). */
 #ifndef MAILROOM_MODEL_READER_H
 #define MAILROOM_MODEL_READER_H
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Metadata: arbitrary commands are applied or refused, and a checkpoint restores the same state;
  * arbitrary checkpoints are restored or refused. */
-#include "cluster/metadata.h"
+#include "cluster/metadata/metadata.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -4,7 +4,7 @@
 #include "controller/spare.h"
 
 #include "base/crc.h"
-#include "controller/core/fence.h"
+#include "controller/core/nodes/fence.h"
 #include "fuzz.h"
 #include "tests/unit/cluster/fixture.h"
 

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Compares the health of the replicas with what a controller believes of it. */
 #include "beliefs.h"
-#include "cluster/control_private.h"
-#include "cluster/faults.h"
+#include "cluster/control/control_private.h"
+#include "cluster/liveness/faults.h"
 #include "journal/holes.h"
 
 static void compare_copy(struct inquiry *q, struct process *shard, const struct partition *copy) {

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "base/xalloc.h"
-#include "cluster/metadata.h"
+#include "cluster/metadata/metadata.h"
 #include "sim.h"
 
 struct received { /* by one process, about one partition */

@@ -5,7 +5,7 @@
 #include "base/check.h"
 #include "base/xalloc.h"
 #include "check.h"
-#include "cluster/sites.h"
+#include "cluster/metadata/sites.h"
 
 struct lineage { /* two generations continue a log differently */
     struct lineage *next;

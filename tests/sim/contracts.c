@@ -3,7 +3,7 @@
 #include "contracts.h"
 
 #include "controller/process.h"
-#include "shard/core/partition.h"
+#include "shard/core/partition/partition.h"
 #include "tests/world/mailbox_contract.h"
 
 static void check_log_contracts(const struct rlog *log) {

@@ -7,7 +7,7 @@
 
 #include "check.h"
 #include "retry_state.h"
-#include "shard/core/partition.h"
+#include "shard/core/partition/partition.h"
 
 enum {
     PLAIN_OF_10000 = 2000,

@@ -17,7 +17,7 @@
 #include "check.h"
 #include "clients.h"
 #include "copies.h"
-#include "mailbox/ledger.h"
+#include "mailbox/ledger/ledger.h"
 #include "model/vhosts.h"
 #include "proto/batch_body.h"
 #include "shard/process.h"

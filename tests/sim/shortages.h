@@ -3,7 +3,7 @@
 #ifndef MAILROOM_SIM_SHORTAGES_H
 #define MAILROOM_SIM_SHORTAGES_H
 
-#include "mailbox/entries.h"
+#include "mailbox/ledger/entries.h"
 #include "sim.h"
 
 struct box;

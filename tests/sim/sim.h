@@ -16,15 +16,15 @@
 
 #include "base/rng.h"
 #include "base/units.h"
-#include "cluster/control.h"
-#include "cluster/election.h"
+#include "cluster/control/control.h"
+#include "cluster/liveness/election.h"
 #include "counts.h"
 #include "journal/journal.h"
 #include "mailbox/mailbox.h"
 #include "mem_disk.h"
 #include "proto/frames.h"
 #include "replica/replica.h"
-#include "shard/core/partition.h"
+#include "shard/core/partition/partition.h"
 #include "supervisor/trial_file.h"
 
 enum {
@@ -243,7 +243,7 @@ struct swarm {
     uint32_t payload_bytes;                         /* box0 gets pairs of messages of this size; 0: any */
     size_t append_entries;                          /* limit for one append; 0: the default */
     usec_t outage_max;                              /* longest outage of links, power and processes */
-    usec_t cool, settle;                            /* delays of the placement (cluster/control.h) */
+    usec_t cool, settle;                            /* delays of the placement (cluster/control/control.h) */
     usec_t delay_min, delay_max;                    /* network latency */
     unsigned slow_percent;                          /* share of messages with a latency up to slow_max */
     usec_t slow_max;

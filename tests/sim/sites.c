@@ -8,7 +8,7 @@
 #include <string.h>
 
 #include "base/xalloc.h"
-#include "cluster/sites.h"
+#include "cluster/metadata/sites.h"
 #include "copies.h"
 #include "readers.h"
 #include "support.h"

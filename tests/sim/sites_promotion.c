@@ -3,7 +3,7 @@
  * returns, and the operator takes the way back. */
 #include <string.h>
 
-#include "cluster/sites.h"
+#include "cluster/metadata/sites.h"
 #include "damage.h"
 #include "sites.h"
 #include "support.h"

@@ -21,7 +21,7 @@ struct exchange_figures exchange_figures_read(struct inquiry *q, const char *onl
     return f;
 }
 
-/* The cluster stores only the effect of its choice (cluster/control_policies.c). The list has the
+/* The cluster stores only the effect of its choice (cluster/control/control_policies.c). The list has the
  * policy that wins first. */
 static const struct policy *policy_of(const struct exchange_figures *f, const char *stored,
                                       const char *declared) {

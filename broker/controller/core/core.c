@@ -3,7 +3,7 @@
  * Start, stop and clock of the controller, and the table of all messages that it receives.
  */
 #include "controller/core/core.h"
-#include "controller/core/pending_request.h"
+#include "controller/core/host/pending_request.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -130,7 +130,7 @@ static void on_welcome(void *ctx, struct link *link, const void *header, struct 
     HASH_ADD(hh, g->links->by_member, member, sizeof l->member, l);
     counters_add(COUNTER_links, 1);
     g->handlers->shard_up(l);
-    if (l->own->silences) /* see shard/core/progress.h */
+    if (l->own->silences) /* see shard/core/limits/progress.h */
         SEND(link, attach_done, .after_silence = true);
     /* next, the shard sends Led with the partitions that it leads */
 }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
  * A session that asks for statistics again and again gets only the mailboxes that may have changed. Its watch
- * collects their names from the map, and from the shards (shard/core/changes.h). The gateway keeps no
+ * collects their names from the map, and from the shards (shard/core/host/changes.h). The gateway keeps no
  * counters: stats.c surveys these mailboxes just as it surveys all.
  *
  * In any doubt, the reply has all mailboxes: after a failed or incomplete reply, when a link to a shard has

@@ -140,7 +140,7 @@ class Advice(unittest.TestCase):
         for path in 'client/lib/verdict/verdict.c', 'client/lib/diagnose/explain.c', \
                     'client/lib/diagnose/explain_batches.c', \
                     'client/lib/diagnose/explain_partitions.c', 'proto/model/status/states.h', \
-                    'broker/shard/core/budget.c', 'broker/controller/core/warnings.c':
+                    'broker/shard/core/limits/budget.c', 'broker/controller/core/status/warnings.c':
             source = (harness.ROOT / path).read_text().replace('\\\n', '\n')
             texts += [re.sub(r'"\s*"', '', text) for text in STRING.findall(source)]
         self.assertGreater(len(texts), 100)

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include <criterion/criterion.h>
 
-#include "cluster/election.h"
+#include "cluster/liveness/election.h"
 #include "config/failure_times.h"
 
 static void check_order(usec_t timeout) {

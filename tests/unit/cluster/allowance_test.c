@@ -4,7 +4,7 @@
 #include <criterion/criterion.h>
 
 #include "base/rng.h"
-#include "cluster/allowance.h"
+#include "cluster/placement/allowance.h"
 
 enum { CLAIMS_MAX = 12, WALKS = 2000 };
 

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "base/counters.h"
-#include "cluster/election.h"
+#include "cluster/liveness/election.h"
 #include "control_story.h"
 #include "fixture.h"
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "cluster/best_copy.h"
+#include "cluster/liveness/best_copy.h"
 
 #include <criterion/criterion.h>
 

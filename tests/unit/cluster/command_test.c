@@ -2,7 +2,7 @@
 /* A command has the highest release level of its parts. */
 #include <criterion/criterion.h>
 
-#include "cluster/command.h"
+#include "cluster/metadata/command.h"
 
 #define COMMAND(name, ...) (&(struct command){.type = COMMAND_##name, __VA_ARGS__})
 

@@ -3,7 +3,7 @@
 #ifndef MAILROOM_TESTS_CLUSTER_CONTROL_STORY_H
 #define MAILROOM_TESTS_CLUSTER_CONTROL_STORY_H
 
-#include "cluster/control.h"
+#include "cluster/control/control.h"
 #include "tests/world/story.h"
 #include "world.h"
 

@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "cluster/detector.h"
+#include "cluster/liveness/detector.h"
 
 #define MS(n) ((usec_t)(n)*USEC_MS)
 

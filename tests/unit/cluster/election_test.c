@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "base/body.h"
-#include "cluster/election.h"
+#include "cluster/liveness/election.h"
 #include "tests/world/replicas.h"
 #include "tests/world/story.h"
 #include "world.h"

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-/* The table of cluster/fitness.h: each cell, the source of each condition, and the choices that follow. */
+/* The table of cluster/liveness/fitness.h: each cell, the source of each condition, and the choices that follow. */
 #include <criterion/criterion.h>
 #include <stdio.h>
 
 #include "base/xalloc.h"
-#include "cluster/faults.h"
+#include "cluster/liveness/faults.h"
 #include "control_story.h"
 #include "fixture.h"
 

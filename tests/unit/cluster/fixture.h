@@ -3,7 +3,7 @@
 #ifndef MAILROOM_TESTS_CLUSTER_FIXTURE_H
 #define MAILROOM_TESTS_CLUSTER_FIXTURE_H
 
-#include "cluster/past.h"
+#include "cluster/metadata/past.h"
 
 /* Member ids of shard s and of the controller of node `node`; nodes count from 1. */
 static inline member_t shard_of(unsigned node, unsigned s) {

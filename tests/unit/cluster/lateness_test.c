@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include <criterion/criterion.h>
 
-#include "cluster/lateness.h"
+#include "cluster/liveness/lateness.h"
 
 #define MS(n) ((usec_t)(n)*USEC_MS)
 

@@ -3,7 +3,7 @@
 #include <criterion/criterion.h>
 #include <string.h>
 
-#include "cluster/memory_bounds.h"
+#include "cluster/liveness/memory_bounds.h"
 
 /* A shard reports these percentages, one each second, up to the first 0. Returns a mark for each: 'W' while
  * there is a warning. */

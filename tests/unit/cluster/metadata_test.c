@@ -4,8 +4,8 @@
 #include <string.h>
 
 #include "base/rng.h"
-#include "cluster/metadata.h"
-#include "cluster/metadata_private.h"
+#include "cluster/metadata/metadata.h"
+#include "cluster/metadata/metadata_private.h"
 #include "fixture.h"
 #include "fixture_v1.h"
 #include "fixture_v2.h"

@@ -5,7 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "cluster/operation.h"
+#include "cluster/control/operation.h"
 #include "control_story.h"
 #include "fixture.h"
 

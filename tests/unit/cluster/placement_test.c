@@ -6,7 +6,7 @@
 
 #include "base/rng.h"
 #include "base/xalloc.h"
-#include "cluster/placement.h"
+#include "cluster/placement/placement.h"
 #include "fixture.h"
 #include "tests/world/story.h"
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Which log continues when some nodes go on without the others. */
-#include "cluster/rescue.h"
+#include "cluster/metadata/rescue.h"
 
 #include <criterion/criterion.h>
 

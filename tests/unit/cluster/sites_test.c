@@ -4,9 +4,9 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "cluster/election.h"
-#include "cluster/operation.h"
-#include "cluster/sites.h"
+#include "cluster/liveness/election.h"
+#include "cluster/control/operation.h"
+#include "cluster/metadata/sites.h"
 #include "control_story.h"
 #include "fixture.h"
 

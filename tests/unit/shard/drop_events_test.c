@@ -8,9 +8,9 @@
 
 #include "base/level.h"
 #include "proto/attributes.h"
-#include "shard/core/drop_events.h"
-#include "shard/core/drop_sample.h"
-#include "shard/core/losses.h"
+#include "shard/core/events/drop_events.h"
+#include "shard/core/events/drop_sample.h"
+#include "shard/core/events/losses.h"
 
 enum { EVENT_TEXT_BYTES = 480 /* for all texts of a stored event */ };
 

@@ -10,10 +10,10 @@ test('shard_drop_events', executable('shard_drop_events_test', 'drop_events_test
 test('shard_restart', executable('shard_restart_test', 'restart_test.c',
   include_directories: root, dependencies: [journal_rig, shard_core, dep_criterion]), suite: 'unit', timeout: 60)
 test('shard_own_reads', executable('shard_own_reads_test', 'own_reads_test.c',
-  meson.project_source_root() / 'broker/shard/core/own_reads.c',
+  meson.project_source_root() / 'broker/shard/core/reads/own_reads.c',
   include_directories: root, dependencies: [shard_core.partial_dependency(includes: true, compile_args: true, sources: true), wire, dep_criterion]),
   suite: 'unit', timeout: 60)
 test('shard_read_cache', executable('shard_read_cache_test', 'read_cache_test.c',
-  meson.project_source_root() / 'broker/shard/core/read_cache.c',
+  meson.project_source_root() / 'broker/shard/core/limits/read_cache.c',
   include_directories: root, dependencies: [shard_core.partial_dependency(includes: true, compile_args: true, sources: true), batch, wire, dep_criterion]),
   suite: 'unit', timeout: 60)

@@ -3,7 +3,7 @@
 #include <criterion/criterion.h>
 
 #include "shard/core/core.h"
-#include "shard/core/own_reads.h"
+#include "shard/core/reads/own_reads.h"
 
 static size_t work_bytes;
 static uint64_t read_index;

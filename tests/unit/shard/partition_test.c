@@ -18,7 +18,7 @@
 #include "journal/scan.h"
 #include "mem_disk.h"
 #include "proto/attributes.h"
-#include "shard/core/partition.h"
+#include "shard/core/partition/partition.h"
 #include "tests/world/replicas.h"
 #include "tests/world/story.h"
 #include "tests/disk/executor.h"

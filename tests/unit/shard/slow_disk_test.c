@@ -2,7 +2,7 @@
 /* When a disk counts as slow. Each test has its own process. */
 #include <criterion/criterion.h>
 
-#include "shard/core/slow_disk.h"
+#include "shard/core/host/slow_disk.h"
 
 enum { TICK_MS = 50 };
 
