@@ -27,10 +27,10 @@ struct failure_times {
     usec_t round_trip_max; /* Longer round trips count as this long. */
 
     /* Silence after which a peer has failed */
-    usec_t election;           /* A controller stands for election; cluster/liveness/election.h has a minimum. */
-    usec_t suspect;            /* A process is suspected. */
-    usec_t dead;               /* A process counts as dead. */
-    usec_t lost_touch;         /* A controller no longer relies on another one. */
+    usec_t election;   /* A controller stands for election; cluster/liveness/election.h has a minimum. */
+    usec_t suspect;    /* A process is suspected. */
+    usec_t dead;       /* A process counts as dead. */
+    usec_t lost_touch; /* A controller no longer relies on another one. */
     usec_t distant_lost_touch; /* A controller no longer relies on a leader at the other site. */
     usec_t silent_link;        /* A connection is closed. */
 

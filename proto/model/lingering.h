@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
  * A mailbox lingers when its lifetime is over, but its scheduled messages are not due yet
- * (mailbox/consumers/lifetime.c). The metadata record that as a number, which rises at each beginning and at each end.
- * So of two reports, the one with the higher number is the later one.
+ * (mailbox/consumers/lifetime.c). The metadata record that as a number, which rises at each beginning and at
+ * each end. So of two reports, the one with the higher number is the later one.
  */
 #ifndef MAILROOM_MODEL_LINGERING_H
 #define MAILROOM_MODEL_LINGERING_H

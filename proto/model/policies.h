@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
  * A policy: settings for the mailboxes of a virtual host whose declared names match a pattern, or an
- * alternate for such exchanges. The model never runs a pattern: cluster/control/control_policies.c does. Pure.
+ * alternate for such exchanges. The model never runs a pattern: cluster/control/control_policies.c does.
+ * Pure.
  */
 #ifndef MAILROOM_MODEL_POLICIES_H
 #define MAILROOM_MODEL_POLICIES_H

@@ -27,18 +27,6 @@ struct control *control_new(const struct control_options *o, const struct metada
     return c;
 }
 
-void watch_activate(struct control *c, struct watch *w) {
-    if (!w->active)
-        DL_APPEND2(c->active, w, active_prev, active_next);
-    w->active = true;
-}
-
-static void watch_deactivate(struct control *c, struct watch *w) {
-    if (w->active)
-        DL_DELETE2(c->active, w, active_prev, active_next);
-    w->active = false;
-}
-
 static void watch_free(struct control *c, struct watch *w) {
     if (w->op)
         op_end(c, w->op);
@@ -80,32 +68,6 @@ void control_free(struct control *c) {
 }
 
 /* ---- questions ---- */
-
-struct watch *watch_of(const struct control *c, uint64_t partition) {
-    struct watch *w;
-    HASH_FIND(hh, c->watches, &partition, sizeof partition, w);
-    return w;
-}
-
-const struct metadata_partition *control_partition(const struct control *c, const struct watch *w) {
-    return metadata_partition(c->m, w->partition);
-}
-
-bool control_usable(const struct control *c, member_t member) {
-    return detector_usable(detector_member(c->d, member));
-}
-
-bool control_led(const struct watch *w, const struct metadata_partition *p) {
-    return w->led_epoch == p->record.epoch;
-}
-
-bool control_volatile(const struct control *c, const struct metadata_partition *p) {
-    return metadata_volatile(c->m, p);
-}
-
-usec_t control_wait(const struct control *c, usec_t usual) {
-    return usual + 3 * c->round_trip;
-}
 
 struct control_counts control_counts(const struct control *c) {
     return (struct control_counts){
@@ -206,12 +168,6 @@ void control_start(struct control *c, uint64_t term, usec_t now, struct control_
 }
 
 /* ---- applied metadata ---- */
-
-/* If the leader is no longer one of the replicas, move the leadership again at the next sweep. Do not
- * try more often, because each attempt pauses publishes. */
-usec_t control_cool_until(const struct control *c, const struct replica_record *r, usec_t now) {
-    return now + (replica_set_has(&r->current, r->leader) ? c->options.cool : CONTROL_SWEEP_US);
-}
 
 static void epoch_changed(struct control *c, struct watch *w, const struct metadata_partition *p, usec_t now,
                           struct control_effects *fx) {

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
  * Decides whether crashes count against a partition. Those of one node may be its machine's fault, so only
- * that node stops its replica (shard/core/replication/crashes.h). They count once a second node crashes on the partition,
- * or if it has no other replica. METADATA_CRASHES_MAX of them are a quarantine.
+ * that node stops its replica (shard/core/replication/crashes.h). They count once a second node crashes on
+ * the partition, or if it has no other replica. METADATA_CRASHES_MAX of them are a quarantine.
  *
  * The first node's crashes are not in the metadata: its shard repeats them to each new leading controller.
  */

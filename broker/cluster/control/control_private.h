@@ -248,20 +248,23 @@ void control_report_quarantine(struct control *c, struct watch *w, const struct 
 void control_report_blocked(struct control *c, struct watch *w, bool blocked, usec_t now);
 void control_report_turn(struct control *c, usec_t now, struct control_effects *fx);
 
-/* ---- control.c ---- */
+/* ---- watches.c ---- */
+void watch_activate(struct control *c, struct watch *w);
+void watch_deactivate(struct control *c, struct watch *w);
 struct watch *watch_of(const struct control *c, uint64_t partition); /* NULL: no such partition */
 const struct metadata_partition *control_partition(const struct control *c, const struct watch *w);
-bool control_usable(const struct control *c, member_t member);  /* up, or only suspected */
-bool control_leaving(const struct control *c, member_t member); /* about to stop */
+bool control_usable(const struct control *c, member_t member); /* up, or only suspected */
 bool control_led(const struct watch *w, const struct metadata_partition *p);
 bool control_volatile(const struct control *c, const struct metadata_partition *p); /* durability none */
 /* One of the waits of control.h, extended for distant nodes. */
 usec_t control_wait(const struct control *c, usec_t usual);
 /* When the partition may be moved again. */
 usec_t control_cool_until(const struct control *c, const struct replica_record *r, usec_t now);
+
+/* ---- control.c, control_ops.c, control_leave.c, control_effects.c ---- */
+bool control_leaving(const struct control *c, member_t member); /* about to stop */
 void control_review(struct control *c, struct watch *w, usec_t now, struct control_effects *fx);
 void control_send_record(const struct metadata_partition *p, struct control_effects *fx);
-void watch_activate(struct control *c, struct watch *w);
 struct op *op_begin(struct control *c, struct watch *w, enum op_kind kind, const char *why, usec_t now);
 void op_end(struct control *c, struct op *op);
 

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-/* `mailbox recover`: a partition continues with one replica. controller/core/requests/recovery.c chooses it. */
+/* `mailbox recover`: a partition continues with one replica. controller/core/requests/recovery.c chooses it.
+ */
 #include "cluster/control/control_private.h"
 #include "cluster/liveness/faults.h"
 

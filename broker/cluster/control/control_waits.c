@@ -3,8 +3,8 @@
  * Changes of replicas whose learner waits for room. Such a change has no deadline, and does not count toward
  * the limit of concurrent changes. It is cancelled when it is no longer wanted, or another node has room.
  */
-#include "cluster/placement/claims.h"
 #include "cluster/control/control_private.h"
+#include "cluster/placement/claims.h"
 
 enum { UNCOUNTED_MAX = CONTROL_SEALS_MAX / 2 }; /* failovers need operations too */
 

@@ -4,8 +4,8 @@
  * So copies move only from a lost node, and once after a node has joined; never because mailboxes come and
  * go.
  */
-#include "cluster/placement/placement.h"
 #include "cluster/metadata/sites.h"
+#include "cluster/placement/placement.h"
 
 struct spot {
     struct placement_node *node; /* NULL: none */

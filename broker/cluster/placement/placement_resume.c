@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Finishes the changes that were interrupted, with the learners that they have left in the records. */
-#include "cluster/placement/placement_private.h"
 #include "cluster/metadata/sites.h"
+#include "cluster/placement/placement_private.h"
 
 /* The replica with the highest value gives way to a learner. The order is that of the plan's reasons. */
 static uint64_t urge_to_leave(const struct plan *plan, const struct replica_record *r,

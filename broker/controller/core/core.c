@@ -12,26 +12,6 @@
 #include "base/text.h"
 #include "base/xalloc.h"
 
-enum {
-    SAY_BYTES_MAX = 512,
-    REST_AFTER_US = 3 * USAGE_REPORT_US,
-    /* Every second beat shares its wake-ups with the checks of the links (wire/silence.c). */
-    REST_BEAT_US_MAX = 400000
-};
-
-void controller_event(struct controller *c, enum log_level level, enum event_kind event, const char *subject,
-                      const char *format, ...) {
-    char text[SAY_BYTES_MAX];
-    TEXT_FORMAT(text, sizeof text, format);
-    c->calls->say(c->host, &(struct log_entry){level, event, subject, format, text});
-}
-
-void controller_give_up(struct controller *c, const char *format, ...) {
-    char text[SAY_BYTES_MAX];
-    TEXT_FORMAT(text, sizeof text, format);
-    c->calls->give_up(c->host, text);
-}
-
 /* ---- messages ---- */
 
 static const struct {
@@ -91,48 +71,6 @@ void controller_receive(struct controller_link *from, const struct frame *frame)
     group_run(c);
 }
 
-struct message_part {
-    struct message_part *next;
-    _Alignas(max_align_t) char data[];
-};
-
-void *controller_part(struct controller *c, size_t size) {
-    struct message_part *part = xcalloc(1, sizeof *part + size);
-    part->next = c->parts;
-    c->parts = part;
-    return part->data;
-}
-
-ProtobufCBinaryData controller_bytes(struct controller *c, struct encoder *e) {
-    ProtobufCBinaryData bytes = {e->size, controller_part(c, e->size)};
-    if (e->size)
-        memcpy(bytes.data, e->data, e->size);
-    encoder_free(e);
-    return bytes;
-}
-
-static int by_id(const void *a, const void *b) {
-    const uint64_t *x = a, *y = b;
-    return *x < *y ? -1 : *x > *y;
-}
-
-size_t controller_unique(uint64_t *ids, size_t count) {
-    size_t kept = 0;
-    qsort(ids, count, sizeof *ids, by_id);
-    for (size_t i = 0; i < count; i++)
-        if (kept == 0 || ids[i] != ids[kept - 1])
-            ids[kept++] = ids[i];
-    return kept;
-}
-
-void controller_sent(struct controller *c) {
-    while (c->parts) {
-        struct message_part *part = c->parts;
-        c->parts = part->next;
-        free(part);
-    }
-}
-
 /* ---- links ---- */
 
 bool shards_up(struct shard_peer *s, struct link *link, member_t member, uint32_t level) {
@@ -156,40 +94,10 @@ void controller_link_remove(struct controller_link *l) {
     requests_link_gone(l->controller, l->id);
 }
 
-struct controller_link *controller_link_by_id(struct controller *c, uint64_t id) {
-    LINKS_EACH(c, l)
-    if (l->id == id)
-        return l;
-    return NULL;
-}
-
 /* ---- the clock ---- */
-
-/* Returns for how long a frame of the leader is relied on. */
-static usec_t leader_trust_time(const struct controller *c) {
-    const struct metadata_node *leader = metadata_node_of(c->metadata, election_leader(c->election), NULL);
-    const struct failure_times times = config_times(c->config);
-    return sites_distant(c, leader) ? times.distant_lost_touch : times.lost_touch;
-}
-
-bool controller_confirmed(const struct controller *c) {
-    const struct peer *leader = controllers_member(c, election_leader(c->election));
-    if (c->leads || !c->caught_up || !leader || !leader->link)
-        return c->leads;
-    return controller_now(c) - leader->heard_at <= leader_trust_time(c);
-}
 
 bool controller_settled(const struct controller *c) {
     return c->caught_up && c->readiness.reached && (c->leads || election_leader(c->election));
-}
-
-bool controller_rests(const struct controller *c) {
-    if (c->peers || !c->leads || c->readiness.state != READINESS_READY)
-        return false;
-    for (const struct pending_request *r = c->requests; r; r = r->next)
-        if (!r->terms.renews)
-            return false;
-    return controller_now(c) - c->worked_at >= REST_AFTER_US && control_idle(c->control);
 }
 
 usec_t controller_deadline(const struct controller *c) {
@@ -208,7 +116,7 @@ void controller_on_timer(struct controller *c) {
     controllers_heard_self(c);
     detector_tick(c->detector, now, &c->detected);
     group_detected(c);
-    election_expire(c->election, now - leader_trust_time(c));
+    election_expire(c->election, now - controller_trust_time(c));
     if (!fence_frozen(c))
         election_tick(c->election, now, &c->replica_effects, &c->election_effects);
     replica_tick(c->replica, now, &c->replica_effects);
@@ -229,17 +137,6 @@ void controller_on_timer(struct controller *c) {
     node_runs_tick(c);
     rlogs_reclaim(&c->logs);
     detector_plan_tick(c->detector, controller_beat_interval(c));
-}
-
-usec_t controller_beat_interval(const struct controller *c) {
-    usec_t at_rest = config_times(c->config).resting_beat;
-    if (controller_rests(c))
-        return at_rest < REST_BEAT_US_MAX ? at_rest : REST_BEAT_US_MAX;
-    usec_t half = c->config->heartbeat / 2;
-    /* A third of the election timeout, but no longer than nodes with the default timeout expect. */
-    if (config_times(c->config).election >= 6 * ELECTION_HEARTBEAT_US_MAX)
-        return 2 * (half < ELECTION_HEARTBEAT_US_MAX ? half : ELECTION_HEARTBEAT_US_MAX);
-    return half < ELECTION_HEARTBEAT_US_MAX ? half : ELECTION_HEARTBEAT_US_MAX;
 }
 
 /* The leader's heartbeats prevent elections, so they are sent at each call. All others only show that a

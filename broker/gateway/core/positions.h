@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * The positions of a reader (mailbox/consumers/readers.h) at its gateway. The first leader that answers turns the start
- * into a position. From then on, only a delivery that continues at the position moves it.
+ * The positions of a reader (mailbox/consumers/readers.h) at its gateway. The first leader that answers turns
+ * the start into a position. From then on, only a delivery that continues at the position moves it.
  */
 #ifndef MAILROOM_GATEWAY_CORE_POSITIONS_H
 #define MAILROOM_GATEWAY_CORE_POSITIONS_H

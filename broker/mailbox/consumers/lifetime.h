@@ -9,32 +9,6 @@
 struct consumer;
 struct dispatcher;
 
-/* Whether the mailbox counts as unbound because it lingers. The numbers are those of model/lingering.h. */
-struct lingering {
-    bool is_on;        /* as partition 0 has decided */
-    uint64_t recorded; /* in the metadata */
-    uint64_t latest;   /* also if the record lacks it yet */
-    usec_t notice_at;  /* real time */
-    usec_t news_until; /* real time. Until then, other partitions may have missed the last end */
-};
-
-struct lifetime { /* times are by service_lifetime, except notice_at */
-    struct heap_node timer;
-    struct mailbox_place owner;
-    usec_t owner_until; /* USEC_NEVER while it is attached */
-    usec_t lost_until;  /* lost consumers may return */
-    size_t lost;
-    usec_t closed_at; /* when the owner or a consumer last closed cleanly */
-    usec_t unused_since, notice_at;
-    int64_t lingers_until; /* log time. 0: the mailbox does not linger for scheduled messages */
-    usec_t polls_since;    /* real time. 0: the other partitions are not being polled */
-    int64_t answered_at;   /* log time at which the latest poll returned */
-    struct lingering lingering;
-    bool in_use, used, used_recorded, ended;
-    bool holds_letters; /* an aside, at the last update */
-    bool keeps_ready;   /* a publisher may rely on a message that has come since the last consumer */
-};
-
 enum consumer_event { CONSUMER_LOST, CONSUMER_RETURNED, CONSUMER_CLOSED };
 void lifetime_start(struct dispatcher *d);
 void lifetime_consumer(struct dispatcher *d, const struct consumer *c, enum consumer_event event);

@@ -25,12 +25,6 @@ struct batch_contents mailbox_batch_contents(const struct mailbox *m, uint64_t i
 struct dispatcher;
 struct queue;
 
-struct withheld {
-    bool waits;
-    uint64_t index;  /* of the batch that cannot be read; 0: none */
-    uint64_t offset; /* of the message for which the batch was read */
-};
-
 bool withheld_waits(struct queue *q);
 void withheld_read(struct dispatcher *d, uint64_t index, const struct body *body);
 

@@ -15,9 +15,6 @@ struct line {
     bool has_stale; /* a message behind the first one has left, and is still listed */
 };
 
-void line_push(struct line *l, uint64_t first, uint64_t end); /* first: at least l->last */
-void line_drop_below(struct line *l, uint64_t offset);
-void line_free(struct line *l); /* afterwards, the line is empty and usable */
 static inline uint64_t line_first(const struct line *l) {
     return l->first < l->end ? l->first : UINT64_MAX;
 }

@@ -71,13 +71,6 @@ struct keys {
     uint64_t looks_left, removals_left;
 };
 
-/* key_table.c */
-struct key *key_find(const struct key_table *t, uint32_t hash); /* NULL: there is none */
-struct key *key_add(struct key_table *t, uint32_t hash);
-void key_delete(struct key_table *t, struct key *k);
 enum { KEY_PREFETCH_MAX = 64 };
-/* Prepares the processor's cache for the keys of the first KEY_PREFETCH_MAX hashes. */
-void key_table_prefetch(const struct key_table *t, const uint32_t *hashes, uint64_t count);
-void key_table_free(struct key_table *t);
 
 #endif

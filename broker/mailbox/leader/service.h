@@ -43,14 +43,6 @@ void mailbox_delivery_sent(struct mailbox *m, const struct mailbox_effect *deliv
 
 struct dispatcher;
 
-struct service {
-    usec_t at;                     /* the totals below are up to this time */
-    usec_t stood, lifetime_stood;  /* in all, for leases and for the lifetime */
-    usec_t paused, stalled, alone; /* the host's totals */
-    usec_t commit_awaited_since, send_awaited_since;
-    size_t leases, unsent; /* the leases of consumers, and those of them whose delivery is held */
-};
-
 void service_start(struct dispatcher *d);
 void service_advance(struct dispatcher *d, usec_t now); /* before any event */
 usec_t service_time(const struct dispatcher *d);

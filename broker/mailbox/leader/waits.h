@@ -50,6 +50,5 @@ static inline bool wait_needs_credit(enum wait_cause wait) {
 }
 
 struct queue;
-enum state wait_state(const struct queue *q);
 
 #endif

@@ -2,7 +2,7 @@
 #include "mailbox/publish/dedup.h"
 
 #include "base/minmax.h"
-#include "mailbox/dispatcher.h"
+#include "mailbox/publish/layer.h"
 #include "mailbox/queue/drops.h"
 
 enum {

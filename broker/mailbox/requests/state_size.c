@@ -3,8 +3,8 @@
 #include "mailbox/requests/state_size.h"
 
 #include "base/minmax.h"
-#include "mailbox/dispatcher.h"
 #include "mailbox/ledger/ledger_checkpoint.h"
+#include "mailbox/requests/layer.h"
 
 enum {
     VARINT_BYTES = 10,

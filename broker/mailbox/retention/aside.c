@@ -4,20 +4,10 @@
 #include "base/level.h"
 #include "base/minmax.h"
 #include "base/search.h"
-#include "mailbox/dead_letters/deaths.h"
-#include "mailbox/dispatcher.h"
+#include "mailbox/retention/layer.h"
 #include "testing/mutation.h"
 
 enum { SHED_RUNS_MAX = 8192 };
-
-enum aside_use aside_for(const struct dispatcher *d, enum dead_letter_reason reason) {
-    bool queues_keep = d->mailbox->usable_level >= GATE_QUEUE_ASIDES && !MUTATED(queue_drops_exhausted);
-    bool is_exhausted = reason == DEAD_LETTER_MAX_DELIVERIES;
-    bool is_kept = aside_takes_rejected(&d->latest_settings) || (queues_keep && is_exhausted);
-    if (!is_kept || unattended(reason) || MUTATED(failed_jobs_dropped))
-        return ASIDE_NONE;
-    return aside_use(d->mailbox->options.name, &d->latest_settings);
-}
 
 /* The limits of a queue leave dying messages out, and twice its max-bytes of them would stop its publishers.
  * So a queue that drops at its limits applies the same limits to the dying messages. */

@@ -10,8 +10,6 @@
 struct dispatcher;
 struct queue;
 
-/* Returns where a message goes that has died for this reason, if no target takes the message. */
-enum aside_use aside_for(const struct dispatcher *d, enum dead_letter_reason reason);
 /* Whether the dying messages may go on waiting, in a mailbox that cannot have its aside. */
 bool aside_may_be_awaited(const struct queue *q);
 /* Whether the mailbox is an aside whose letters keep the mailbox from ending. */

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-/* The table of cluster/liveness/fitness.h: each cell, the source of each condition, and the choices that follow. */
+/* The table of cluster/liveness/fitness.h: each cell, the source of each condition, and the choices that
+ * follow. */
 #include <criterion/criterion.h>
 #include <stdio.h>
 

@@ -4,8 +4,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "cluster/liveness/election.h"
 #include "cluster/control/operation.h"
+#include "cluster/liveness/election.h"
 #include "cluster/metadata/sites.h"
 #include "control_story.h"
 #include "fixture.h"

@@ -9,8 +9,11 @@
 
 #include "base/counters.h"
 #include "base/xalloc.h"
-#include "controller/core/core.h"
+#include "controller/core/nodes/layer.h"
 #include "peering/replication.h"
+#include "controller/core/host/pending_request.h"
+#include <utlist.h>
+#include "base/text.h"
 
 /* ---- the table ---- */
 
@@ -33,8 +36,7 @@ const struct peer *controllers_heard_lately(const struct controller *c, member_t
     return p && p->link && controller_now(c) - p->heard_at <= config_times(c->config).lost_touch ? p : NULL;
 }
 
-/* A controller may connect before the metadata or the configuration names it. */
-static struct peer *add(struct controller *c, const char *name) {
+struct peer *controllers_add(struct controller *c, const char *name) {
     struct peer *p = controllers_named(c, name);
     if (p)
         return p;
@@ -49,7 +51,7 @@ static struct peer *add(struct controller *c, const char *name) {
 void controllers_set_address(struct controller *c, const char *name, const char *address) {
     if (strcmp(name, c->config->node) == 0)
         return;
-    struct peer *p = address[0] ? add(c, name) : controllers_named(c, name);
+    struct peer *p = address[0] ? controllers_add(c, name) : controllers_named(c, name);
     if (!p || strcmp(p->address, address) == 0 || !moves_may_dial(p, address))
         return;
     snprintf(p->address, sizeof p->address, "%s", address);
@@ -209,77 +211,6 @@ void controllers_name_taken(struct controller *c, const char *text) {
 
 /* ---- links ---- */
 
-void controllers_up(struct controller_link *l, const Mr__Identity *who) {
-    struct controller *c = l->controller;
-    struct peer *p = add(c, who->node);
-    bool replaces = p->link && p->member != who->member;
-    l->kind = LINK_CONTROLLER;
-    l->peer = p;
-    marks_ask(l->link, &c->logs, who->member);
-    p->link = l;
-    c->claimed |= who->cluster_id && (!who->nodes || who->dials[0]);
-    if (p->instance != who->instance) {
-        p->introduced &= !p->refusal_sent; /* its configuration may be corrected now */
-        p->reaches_us = false;
-        p->behind = true;
-    }
-    if (p->instance != who->instance) { /* its machine may have started again */
-        p->clock = (struct remote_clock){0};
-        sickness_peer_restarted(p);
-    }
-    p->instance = who->instance;
-    p->starts = p->member == who->member ? MAX(p->starts, who->starts) : who->starts;
-    p->introduced =
-        p->introduced && p->member == who->member; /* with a new disk, it sends a new introduction */
-    if (replaces) {
-        /* close the links of the previous process with this name: it gets the reason when it connects
-         * again */
-        LINKS_EACH(c, old)
-        if (old != l && old->peer == p)
-            link_close(old->link, ERR_STALE, "the node returned with a new disk");
-        group_peer_down(c, p->member, false);
-    }
-    p->member = who->member;
-    controllers_heard(c, p);
-    group_peer_up(c, p->member);
-    forming_introduce(c, p);
-}
-
-void controllers_down(struct controller_link *closed) {
-    struct controller *c = closed->controller;
-    struct peer *p = closed->peer;
-    if (!p || p->link != closed)
-        return;
-    p->link = NULL;
-    LINKS_EACH(c, l)
-    if (l->peer == p && !p->link)
-        p->link = l;
-    if (p->link) { /* frames in flight on the newest link are lost */
-        group_peer_up(c, p->member);
-        if (c->empty) /* nobody may dial that link again (fence_seeks) */
-            forming_introduce(c, p);
-    } else {
-        p->introduction.level = 0; /* it may come back with another release */
-        group_peer_down(c, p->member, false);
-    }
-}
-
-void controllers_refused(struct peer *p, const char *address) {
-    struct controller *c = p->controller;
-    const struct metadata_node *n = metadata_node_named(c->metadata, p->name);
-    p->refused_at = controller_now(c);
-    if (!whereabouts_has_controller(p, address))
-        return;
-    if (p->link && (!n || n->info.controller == p->member))
-        return;
-    if (n) {
-        detector_gone(c->detector, n->id, DETECTOR_CONTROLLER, controller_now(c), &c->detected);
-        group_detected(c);
-    }
-    if (p->member && !p->link)
-        group_peer_down(c, p->member, true);
-}
-
 void controllers_free(struct controller *c) {
     while (c->peers) {
         struct peer *p = c->peers;
@@ -291,120 +222,13 @@ void controllers_free(struct controller *c) {
 
 /* ---- heartbeats ---- */
 
-Mr__Heartbeat *heartbeat_new(struct controller *c) {
-    Mr__Heartbeat *m = PART(c, heartbeat, .node = (char *)c->config->node, .sequence = ++c->heartbeats,
-                            .sent_at = controller_now(c), .applied = exchanges_visible_index(c),
-                            .leases_index = leases_index(c), .lease_us = config_times(c->config).routes_lease,
-                            .client_address = (char *)c->config->advertise_client.text,
-                            .admin_address = (char *)c->config->advertise_admin.text,
-                            .term = election_leading(c->election) ? replica_epoch(c->replica) : 0,
-                            .certificate_s = counters_get(COUNTER_certificate_expires_seconds));
-    m->behind = !c->readiness.counts;
-    m->standby = safe_point_progress(c);
-    m->no_lease_after = c->no_lease_after;
-    leases_add_return(c, m);
-    m->initial = (uint32_t)c->config->initial_count;
-    pings_vouch(c, m);
-    reach_add_missed(c, m);
-    node_runs_add(c, m);
-    sickness_add(c, m);
-    whereabouts_add_hints(c, m);
-    fence_add(c, m);
-    promotion_add(c, m);
-    c->calls->processes(c->host, m);
-    return m;
-}
-
 usec_t heartbeat_pause(const struct controller *c) {
     return MIN(c->config->heartbeat, config_times(c->config).heartbeat_max);
 }
 
-void heartbeat_send(struct controller *c) {
-    Mr__Heartbeat *m = heartbeat_new(c);
-    c->applied_sent = m->applied;
-    c->beat_wanted = false;
-    c->beat_due = m->sent_at + heartbeat_pause(c);
-    bool to_both_sites = m->sent_at >= c->sites.beat_due;
-    if (to_both_sites)
-        c->sites.beat_due = m->sent_at + MIN(2 * config_times(c->config).heartbeat_max, SITES_BEAT_US);
-    PEERS_EACH(c, p) {
-        if (!p->link || (!to_both_sites && sites_apart(c, metadata_node_of(c->metadata, p->member, NULL))))
-            continue;
-        sickness_address(p, m);
-        frame_send_heartbeat(p->link->link, m, NULL, 0);
-    }
-    controller_sent(c);
-}
-
-void heartbeat_applied(struct controller *c) {
+bool controller_confirmed(const struct controller *c) {
     const struct peer *leader = controllers_member(c, election_leader(c->election));
-    c->applied_sent = exchanges_visible_index(c);
-    if (leader && leader->link &&
-        (!sites_stands_by(c, c->config->node) || controller_now(c) < c->lease_until))
-        frame_send_heartbeat(leader->link->link, heartbeat_new(c), NULL, 0);
-    controller_sent(c);
-}
-
-void on_heartbeat(struct controller_link *l, const void *message, struct body *body) {
-    const Mr__Heartbeat *m = message;
-    struct controller *c = l->controller;
-    struct peer *p = l->peer;
-    size_t size = mr__heartbeat__get_packed_size(m);
-    uint8_t *packed = xmalloc(size + 1);
-    mr__heartbeat__pack(m, packed);
-    mr__heartbeat__free_unpacked(p->heartbeat, NULL);
-    p->heartbeat = mr__heartbeat__unpack(NULL, size, packed); /* for `cluster status` */
-    free(packed);
-    /* a leader needs replies to know its majority; others measure round trip and clock, or wait to be reached */
-    if (m->term || m->behind || controller_now(c) - p->replied_at >= USEC_S) {
-        p->replied_at = controller_now(c);
-        SEND(l->link, heartbeat_reply, .sequence = m->sequence, .sent_at = m->sent_at,
-             .wall = c->calls->wall(c->host), .reached = readiness_reaches(c, p),
-             .promise = replica_promise(c->replica));
-    }
-    p->applied = m->applied;
-    p->behind = m->behind;
-    if (m->no_lease_after > p->no_lease_after)
-        p->no_lease_after = m->no_lease_after;
-    remote_clock_set(&p->clock, m->sent_at, controller_now(c));
-    if (m->term)
-        election_heard(c->election, p->member, m->term, controller_now(c));
-    pings_take_vouchers(c, p, m);
-    whereabouts_take_hints(c, m);
-    sickness_on_heartbeat(c, p, m);
-    fence_heartbeat(l, m);
-    requests_go(c);
-    requests_tick(c);
-}
-
-/* A busy process also replies late, so the estimate falls at once and rises in steps. */
-static void note_round_trip(struct controller *c, struct peer *from, usec_t took) {
-    took = MIN(took, config_times(c->config).round_trip_max);
-    from->round_trip = took < from->round_trip ? took : (from->round_trip + took) / 2;
-    c->round_trip = 0;
-    PEERS_EACH(c, p)
-    if (p->link && p->round_trip > c->round_trip && !sites_stands_by(c, p->name))
-        c->round_trip = p->round_trip;
-    election_round_trip(c->election, c->round_trip);
-    control_round_trip(c->control, c->round_trip);
-}
-
-/* The other clock was read at some time during the round trip. */
-static void note_clock(struct controller *c, struct peer *p, usec_t theirs, usec_t took) {
-    usec_t ahead = theirs - c->calls->wall(c->host);
-    p->clock_offset = ahead > 0 ? ahead : ahead + took < 0 ? ahead + took : 0;
-}
-
-void on_heartbeat_reply(struct controller_link *l, const void *message, struct body *body) {
-    const Mr__HeartbeatReply *m = message;
-    struct controller *c = l->controller;
-    if (m->sent_at < 0 || m->sent_at > controller_now(c))
-        return;
-    usec_t took = controller_now(c) - m->sent_at;
-    counters_time(HISTOGRAM_heartbeat_seconds, took, 1);
-    l->peer->reaches_us = m->reached;
-    note_round_trip(c, l->peer, took);
-    if (m->wall > 0)
-        note_clock(c, l->peer, m->wall, took);
-    election_seen(c->election, l->peer->member, m->promise, m->sent_at);
+    if (c->leads || !c->caught_up || !leader || !leader->link)
+        return c->leads;
+    return controller_now(c) - leader->heard_at <= controller_trust_time(c);
 }

@@ -3,7 +3,7 @@
 
 #include <stdio.h>
 
-#include "controller/core/core.h"
+#include "controller/core/nodes/layer.h"
 #include "testing/mutation.h"
 
 enum {

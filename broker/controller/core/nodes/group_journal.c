@@ -2,7 +2,7 @@
 /* Reads and replaces the metadata group's part of the journal, without a majority. */
 #include <stdlib.h>
 
-#include "controller/core/core.h"
+#include "controller/core/nodes/layer.h"
 
 enum err group_apply_rest(struct journal *j, struct metadata *m) {
     struct metadata_changes changes = {0};

@@ -6,7 +6,7 @@
 #include <stdlib.h>
 
 #include "base/xalloc.h"
-#include "controller/core/core.h"
+#include "controller/core/nodes/layer.h"
 #include "peering/replication.h"
 
 /* NULL: not connected. */
@@ -40,23 +40,6 @@ void group_send(struct controller *c, const struct replica_effect *e) {
         replication_chunk_reply(GROUP_PARTITION, &e->chunk_reply, &m);
         frame_send_chunk_reply(link, &m, NULL, 0);
     }
-}
-
-void on_appends(struct controller_link *l, const void *message, struct body *body) {
-    const Mr__Appends *m = message;
-    struct controller *c = l->controller;
-    size_t at = 0;
-    for (size_t i = 0; i < m->n_appends; i++) {
-        struct replica_append a;
-        if (!replication_read_append(m->appends[i], body, &at, &a)) {
-            link_refuse(l->link, ERR_PROTOCOL, TEXT_BAD_APPENDS);
-        } else if (a.to == c->self) {
-            election_heard(c->election, a.from, a.epoch, controller_now(c));
-            replica_on_append(c->replica, &a, controller_now(c), &c->replica_effects);
-        }
-        replication_entries_free(&a);
-    }
-    requests_go(c);
 }
 
 void on_append_replies(struct controller_link *l, const void *message, struct body *body) {

@@ -5,7 +5,7 @@
 
 #include "base/minmax.h"
 #include "base/text.h"
-#include "controller/core/core.h"
+#include "controller/core/nodes/layer.h"
 #include "model/removal.h"
 
 enum { TEXT_BYTES = 1024, NAMED_MAX = 3 };

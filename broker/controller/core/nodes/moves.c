@@ -8,7 +8,7 @@
 #include "base/crc.h"
 #include "base/minmax.h"
 #include "base/xalloc.h"
-#include "controller/core/core.h"
+#include "controller/core/nodes/layer.h"
 #include "peering/replication.h"
 #include "testing/mutation.h"
 

@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "base/xalloc.h"
-#include "controller/core/core.h"
+#include "controller/core/nodes/layer.h"
 
 #define NODE_LEADERLESS_US (3 * USEC_S) /* longer than an election takes */
 

@@ -5,7 +5,7 @@
 
 #include "base/body.h"
 #include "base/xalloc.h"
-#include "controller/core/core.h"
+#include "controller/core/nodes/layer.h"
 #include "testing/mutation.h"
 
 enum { RUNS_TICK_US = 50000, DELETIONS_PER_TICK = 512, REPORTED_PER_TICK = 4096 };

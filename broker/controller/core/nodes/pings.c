@@ -2,7 +2,7 @@
 #include "controller/core/nodes/pings.h"
 
 #include "base/minmax.h"
-#include "controller/core/core.h"
+#include "controller/core/nodes/layer.h"
 
 static bool is_apart(const struct controller *c, const struct shard_peer *s) {
     return sites_apart(c, metadata_node(c->metadata, s->node));

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "controller/core/nodes/reach.h"
 
-#include "controller/core/core.h"
+#include "controller/core/nodes/layer.h"
 
 static bool is_of_own_site(const struct controller *c, const struct metadata_node *n) {
     return n && n->state != NODE_LEFT && !sites_distant(c, n);

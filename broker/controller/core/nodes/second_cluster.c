@@ -9,7 +9,7 @@
  */
 #include <stdio.h>
 
-#include "controller/core/core.h"
+#include "controller/core/nodes/layer.h"
 
 /* Also by a higher generation: fence.h. */
 void controller_supersede(struct controller *c, const char *witness) {

@@ -13,8 +13,7 @@
 #include "base/xalloc.h"
 #include "cluster/placement/claims.h"
 #include "config/address.h"
-#include "controller/core/core.h"
-#include "controller/core/status/damage.h"
+#include "controller/core/nodes/layer.h"
 #include "controller/core/nodes/memory_warnings.h"
 
 struct shard_peer *shards_find(struct controller *c, uint32_t node, unsigned index, bool own) {
@@ -132,8 +131,7 @@ static void send_all_records(struct controller *c, struct shard_peer *s) {
         SEND(s->link.link, inventory_ask, .request = SITES_SWEEP);
 }
 
-/* The record is sent once, at the end of the turn (shards_turn). */
-static void queue_record(struct shard_peer *s, uint64_t partition) {
+void shards_queue_record(struct shard_peer *s, uint64_t partition) {
     xgrow(&s->records, &s->records_capacity, s->records_count + 1, sizeof *s->records);
     s->records[s->records_count++] = partition;
 }
@@ -146,7 +144,7 @@ void shards_sweep(struct shard_peer *s, const Mr__Inventory *m) {
             continue;
         SEND(s->link.link, drop_replica, .partition = id,
              .epoch = m->logs[i]->last_epoch + REMOVED_EPOCH_MARGIN);
-        queue_record(s, id);
+        shards_queue_record(s, id);
     }
 }
 
@@ -212,13 +210,13 @@ static void changed(struct controller *c, struct shard_peer *s, const struct met
     for (size_t i = 0; i < changes->partitions_count; i++) {
         const struct metadata_partition *p = metadata_partition(c->metadata, changes->partitions[i]);
         if (!p || is_relevant(c, s, p))
-            queue_record(s, changes->partitions[i]);
+            shards_queue_record(s, changes->partitions[i]);
     }
     for (size_t i = 0; i < changes->mailboxes_count; i++) {
         const struct metadata_mailbox *b = metadata_mailbox(c->metadata, changes->mailboxes[i]);
         for (uint32_t k = 0; b && k < b->partitions_count; k++)
             if (is_relevant(c, s, metadata_partition(c->metadata, b->partitions[k])))
-                queue_record(s, b->partitions[k]);
+                shards_queue_record(s, b->partitions[k]);
     }
 }
 
@@ -255,7 +253,7 @@ static void send_effect(struct shard_peer *s, const struct control_effect *e) {
     struct link *link = s->link.link;
     switch (e->type) {
     case CONTROL_SEND_RECORD:
-        queue_record(s, e->partition);
+        shards_queue_record(s, e->partition);
         break;
     case CONTROL_SEND_SEAL:
         outbox_add(&s->seals, FRAME_SEALS,
@@ -388,62 +386,6 @@ void on_schedule_poll(struct controller_link *l, const void *message, struct bod
     SHARDS_EACH(c, s)
     if (s->link.link && s->member == metadata_partition(c->metadata, m.partition)->record.leader)
         frame_send_schedule_poll(s->link.link, &m, NULL, 0);
-}
-
-static void note_room(struct usage *usage, member_t member, const Mr__ShardLoad *m) {
-    struct copy_wait *waits = xcalloc(m->n_waits + 1, sizeof *waits);
-    for (size_t i = 0; i < m->n_waits; i++)
-        waits[i] =
-            (struct copy_wait){m->waits[i]->partition, m->waits[i]->lacks_bytes, m->waits[i]->is_optional};
-    usage_set_waits(usage, member, waits, m->n_waits);
-    struct shard_usage *s = usage_shard(usage, member);
-    s->disk_full = m->disk_full;
-    s->folder_gone = m->folder_gone;
-    s->slow_sync = m->slow_sync_us;
-    s->memory = (struct memory_usage){m->backlog_bytes, m->backlog_limit_bytes};
-    s->predecessors.count = MIN(m->n_predecessors, PREDECESSORS_MAX);
-    for (size_t i = 0; i < s->predecessors.count; i++)
-        s->predecessors.members[i] = m->predecessors[i];
-}
-
-/* A drain or a removal changes no record, but ends the waits for working room. */
-static void end_optional_waits(struct controller *c, struct shard_peer *s, const Mr__ShardLoad *m) {
-    for (size_t i = 0; s->own && i < m->n_waits; i++) {
-        const struct metadata_partition *p = metadata_partition(c->metadata, m->waits[i]->partition);
-        if (p && m->waits[i]->is_optional && !claims_are_optional(c->metadata, p))
-            queue_record(s, p->id);
-    }
-}
-
-void on_shard_load(struct controller_link *l, const void *message, struct body *body) {
-    const Mr__ShardLoad *m = message;
-    struct controller *c = l->controller;
-    const struct metadata_node *n = metadata_node_of(c->metadata, l->shard->member, NULL);
-    struct usage *usage = control_usage(c->control);
-    uint64_t work = 0;
-    if (!n || m->period_us <= 0 || m->period_us > 3600 * USEC_S)
-        return;
-    for (size_t i = 0; i < m->n_work; i++) {
-        work += m->work[i]->work;
-        const Mr__PartitionWork *w = m->work[i];
-        usage_add(usage, w->partition, w->work, m->period_us, w->bytes)->memory_bytes = w->memory_bytes;
-    }
-    if (work)
-        c->worked_at = controller_now(c);
-    struct memory_usage memory_before = usage_node_memory(usage, &n->info);
-    note_room(usage, l->shard->member, m);
-    memory_warnings_note(c, &n->info, l->shard->member, m);
-    end_optional_waits(c, l->shard, m);
-    damage_note(c, l->shard->member, m);
-    struct disk_usage before = usage_node_disk(usage, &n->info);
-    usage_add_shard(usage, l->shard->member, work, m->period_us,
-                    (struct disk_usage){m->free_disk_bytes, m->reserved_disk_bytes, m->journal_bytes});
-    struct disk_usage disk = usage_node_disk(usage, &n->info);
-    struct memory_usage memory = usage_node_memory(usage, &n->info);
-    bool has_memory_again =
-        memory_holds(&memory, 0, ROOM_OPTIONAL) > memory_holds(&memory_before, 0, ROOM_OPTIONAL);
-    if (disk_filling(&disk) || disk_fits(&disk, 0) != disk_fits(&before, 0) || has_memory_again)
-        control_node_changed(c->control);
 }
 
 void on_pong(struct controller_link *l, const void *message, struct body *body) {

@@ -4,7 +4,7 @@
 #include <stdio.h>
 
 #include "base/counters.h"
-#include "controller/core/core.h"
+#include "controller/core/nodes/layer.h"
 #include "testing/mutation.h"
 
 enum {

@@ -8,8 +8,8 @@
  *    heartbeats. It is silent while it needs the suspect for a majority of the site.
  * 3. A node that a majority of its site suspects is sick, so a site has at most one. Every controller counts
  *    for itself. Nothing is stored, and the verdict ends as soon as the majority does.
- * 4. The sick node gives up its leaders (cluster/control/control_stall.c), the controller's role (group.c) and the
- *    library's clients (gateway/session/redirects.c). Its replicas and its vote stay.
+ * 4. The sick node gives up its leaders (cluster/control/control_stall.c), the controller's role (group.c)
+ * and the library's clients (gateway/session/redirects.c). Its replicas and its vote stay.
  *
  * A peer's score has 1 for each late second, and 3 for each silence, in the windows of lateness.h. The worst
  * peer is suspected if it has at least 8 plus twice the next score. Lateness is excused while a node gets new

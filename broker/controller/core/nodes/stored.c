@@ -10,7 +10,7 @@
 #include "base/hash.h"
 #include "base/xalloc.h"
 #include "cluster/placement/allowance.h"
-#include "controller/core/core.h"
+#include "controller/core/nodes/layer.h"
 #include "model/vhosts.h"
 #include "testing/mutation.h"
 

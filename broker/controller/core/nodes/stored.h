@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
  * The usage of each virtual host in the whole cluster: the sum of the latest report about each partition
- * (shard/core/limits/stored.h). A partition counts once while its leader moves, and still counts while it has none.
- * Every controller keeps these sums, so the limits hold without a leading one.
+ * (shard/core/limits/stored.h). A partition counts once while its leader moves, and still counts while it has
+ * none. Every controller keeps these sums, so the limits hold without a leading one.
  */
 #ifndef MAILROOM_CONTROLLER_STORED_H
 #define MAILROOM_CONTROLLER_STORED_H

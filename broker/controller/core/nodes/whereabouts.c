@@ -4,7 +4,7 @@
 #include <stdio.h>
 
 #include "config/address.h"
-#include "controller/core/core.h"
+#include "controller/core/nodes/layer.h"
 #include "testing/mutation.h"
 
 /* Longer than an attempt to connect, so that the peer's own address also gets its turn. */

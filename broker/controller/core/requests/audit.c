@@ -3,7 +3,7 @@
  */
 #include <stdio.h>
 
-#include "controller/core/core.h"
+#include "controller/core/requests/layer.h"
 #include "model/queue_names.h"
 #include "wire/settings_message.h"
 

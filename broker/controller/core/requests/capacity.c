@@ -7,7 +7,7 @@
 
 #include "base/xalloc.h"
 #include "config/memory.h"
-#include "controller/core/core.h"
+#include "controller/core/requests/layer.h"
 #include "model/vhost_share.h"
 
 enum { SUBSCRIPTION_BYTES = 2 << 10 /* in each replica */ };

@@ -7,15 +7,14 @@
 
 #include "base/text.h"
 #include "base/xalloc.h"
-#include "controller/core/core.h"
+#include "controller/core/requests/layer.h"
 
 #define TEXT_NOT_JOINED "node %s has not joined a standby site: ask another node"
 
 enum {
     REQUESTS_MAX = 64,
     DOUBT_US = 500000, /* an obstacle may come from an outdated heartbeat */
-    TIMEOUT_US = 30000000,
-    NAMES_BYTES = 100
+    TIMEOUT_US = 30000000
 };
 
 struct promotion_request {
@@ -26,47 +25,6 @@ struct promotion_request {
     struct node_set nodes;
     struct promotion_request *next;
 };
-
-/* A summary of the heartbeats of some nodes. */
-struct survey {
-    size_t present;
-    char missing[NAMES_BYTES];
-    const char *listener, *heard; /* a node that hears a working cluster, and whom it hears */
-    const char *ahead;            /* the node with the longest log, if that is not this one */
-    bool have_listened;
-};
-
-static struct survey survey_of(struct controller *c, const struct metadata *m, const struct node_set *nodes) {
-    struct survey s = {
-        .listener = c->config->node, .heard = fence_hears(c, nodes), .have_listened = fence_has_listened(c)};
-    const Mr__Ballot *best = NULL;
-    for (size_t i = 0; i < nodes->count; i++) {
-        const struct metadata_node *n = metadata_node_of(m, nodes->controllers[i], NULL);
-        const Mr__Ballot *b = promotion_ballot_of(c, nodes->controllers[i]);
-        if (b || nodes->controllers[i] == c->self)
-            s.present++;
-        else if (n)
-            text_append(s.missing, sizeof s.missing, "%s%s", s.missing[0] ? ", " : "", n->info.name);
-        if (!b || !n)
-            continue;
-        s.have_listened &= b->has_listened;
-        if (!s.heard && b->hears[0]) {
-            s.listener = n->info.name;
-            s.heard = b->hears;
-        }
-        if (promotion_compare(c, b) > 0 && (!best || b->last_index > best->last_index)) {
-            best = b;
-            s.ahead = n->info.name;
-        }
-    }
-    return s;
-}
-
-void promotion_describe(struct controller *c, char text[ERR_DETAIL_BYTES]) {
-    struct survey s = survey_of(c, c->metadata, &c->fence.record.nodes);
-    snprintf(text, ERR_DETAIL_BYTES, "the %s has begun, and continues by itself%s%s",
-             sites_own(c)[0] ? "promotion" : "recovery", s.missing[0] ? "; waiting for " : "", s.missing);
-}
 
 /* ---- replies ---- */
 
@@ -119,7 +77,7 @@ static enum err preview(struct controller_link *l, const struct promotion_reques
 /* ---- checks ---- */
 
 /* True: see *detail. */
-static bool has_obstacle(const struct controller *c, const struct survey *s, size_t nodes,
+static bool has_obstacle(const struct controller *c, const struct promotion_survey *s, size_t nodes,
                          struct err_detail *detail) {
     if (s->heard)
         return err_set(
@@ -139,7 +97,7 @@ static enum err begin(struct controller_link *l, struct promotion_request *r, co
                       struct err_detail *detail) {
     struct controller *c = l->controller;
     promotion_nodes(m, sites_own(c), &r->nodes);
-    struct survey s = survey_of(c, m, &r->nodes);
+    struct promotion_survey s = promotion_survey(c, m, &r->nodes);
     if (s.ahead && !s.heard && r->terms.from == FROM_GATEWAY) {
         Mr__SiteChange *change =
             NEW(site_change, .site = (char *)sites_own(c), .accept_loss = r->accept_loss);
@@ -181,7 +139,7 @@ static enum err advance(struct controller_link *l, struct promotion_request *r, 
     if (r->generation)
         return preview(l, r, detail);
     promotion_nodes(c->metadata, sites_own(c), &r->nodes);
-    struct survey s = survey_of(c, c->metadata, &r->nodes);
+    struct promotion_survey s = promotion_survey(c, c->metadata, &r->nodes);
     if (!s.have_listened && !s.heard)
         return err_set(detail, ERR_BUSY, "a node of this site has just started");
     if (has_obstacle(c, &s, r->nodes.count, detail) && controller_now(c) < r->refuse_at)

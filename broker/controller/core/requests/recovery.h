@@ -7,7 +7,7 @@
 #define MAILROOM_CONTROLLER_RECOVERY_H
 
 #include "cluster/liveness/best_copy.h"
-#include "controller/core/core.h"
+#include "controller/core/requests/layer.h"
 
 struct compared_partition {
     uint64_t id;

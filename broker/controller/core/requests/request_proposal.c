@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* The leading controller checks a waiting request, and proposes it or carries it out. */
-#include "controller/core/requests/capacity.h"
 #include "controller/core/host/pending_request.h"
+#include "controller/core/requests/capacity.h"
 
 /* Another controller proposes a node that has restarted, but the metadata has a later introduction. */
 static bool is_outdated(const struct controller *c, const struct pending_request *r,

@@ -15,7 +15,7 @@
 
 #include "base/body.h"
 #include "base/xalloc.h"
-#include "controller/core/core.h"
+#include "controller/core/requests/layer.h"
 #include "controller/core/host/pending_request.h"
 #include "testing/mutation.h"
 
@@ -30,27 +30,6 @@ static void unlink_request(struct controller *c, struct pending_request *r) {
     else if (r->kind == PENDING_CHANGE)
         body_drop(r->change.command);
     free(r);
-}
-
-void controller_respond(struct controller_link *l, uint64_t number, Mr__Response *m) {
-    enum err err;
-    if (l->kind == LINK_GATEWAY) {
-        m->request = number;
-        err = frame_send_response(l->link, m, NULL, 0);
-    } else {
-        size_t size = mr__response__get_packed_size(m);
-        uint8_t *packed = controller_part(l->controller, size);
-        mr__response__pack(m, packed);
-        err = SEND(l->link, propose_reply, .request = number, .code = m->code, .text = m->text,
-                   .result = {size, packed});
-    }
-    controller_sent(l->controller);
-    if (err == ERR_TOO_LARGE)
-        controller_refuse(l, number, err, TEXT_LARGE_REPLY);
-}
-
-void controller_refuse(struct controller_link *l, uint64_t number, enum err code, const char *text) {
-    controller_respond(l, number, NEW(response, .code = code, .text = (char *)text));
 }
 
 void pending_answer(struct controller *c, struct pending_request *r, enum err code, const char *text) {
@@ -82,26 +61,6 @@ static bool has_expired(const struct controller *c, const struct request_terms *
 static bool expiry_at(const struct peer *p, const struct request_terms *terms, usec_t *out) {
     *out = terms->expires ? remote_clock_at(&p->clock, terms->expires) : 0;
     return !terms->expires || *out;
-}
-
-bool requests_include(const struct controller *c, enum command_type type) {
-    for (const struct pending_request *r = c->requests; r; r = r->next)
-        if (r->kind == PENDING_CHANGE && pending_command_type(r) == type)
-            return true;
-    return false;
-}
-
-bool requests_removing(const struct controller *c, const char *node) {
-    bool found = false;
-    for (const struct pending_request *r = c->requests; r && !found; r = r->next) {
-        struct command command;
-        if (!pending_decode(r, &command))
-            continue;
-        found = command.type == COMMAND_NODE_STATE && command.node_state.state == NODE_LEAVING &&
-                strcmp(command.node_state.name, node) == 0;
-        command_free(&command);
-    }
-    return found;
 }
 
 /* ---- all waiting requests ---- */

@@ -7,7 +7,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "controller/core/core.h"
+#include "controller/core/sites/layer.h"
 
 static struct node_set only_self(const struct controller *c) {
     return (struct node_set){.count = 1, .controllers = {c->self}};

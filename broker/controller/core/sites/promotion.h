@@ -52,23 +52,16 @@ struct promotion {
 /* ---- promotion.c ---- */
 
 void on_proposal(struct controller_link *l, const void *message, struct body *body);
-/* The nodes of a site; NULL: of all sites. */
-void promotion_nodes(const struct metadata *m, const char *site, struct node_set *out);
 /* From the last heartbeat of a controller of this generation; NULL: that controller is not heard. */
 const Mr__Ballot *promotion_ballot_of(const struct controller *c, member_t controller);
 /* Positive: that controller has a later proposal or a longer log than this one. */
 int promotion_compare(const struct controller *c, const Mr__Ballot *b);
 void promotion_add(struct controller *c, Mr__Heartbeat *m);
-void promotion_reset(struct controller *c); /* the generation has changed */
-void promotion_turn(struct controller *c);
-void promotion_free(struct controller *c);
 
 /* ---- promotion_plan.c ---- */
 
-void on_inventory(struct controller_link *l, const void *message, struct body *body);
 /* Asks the shards of these nodes for their logs. Call it until it returns true. */
 bool inventory_take(struct controller *c, const struct node_set *nodes);
-void inventory_end(struct controller *c);
 /* A copy of the metadata with all entries of this node's log, committed or not. */
 struct metadata *promotion_metadata(struct controller *c);
 /* Makes a proposal from the inventory: bytes of a SitePromotion, followed by a checkpoint of the group. NULL:
@@ -91,8 +84,6 @@ enum err lost_voter_leave(struct controller *c, const struct command *request,
 void promotion_request(struct controller_link *l, const struct request_terms *terms, const Mr__SiteChange *m);
 void promotion_requests_turn(struct controller *c);
 void promotion_requests_free(struct controller *c);
-/* Names the nodes that a promise waits for. */
-void promotion_describe(struct controller *c, char text[ERR_DETAIL_BYTES]);
 
 /* ---- group_journal.c: also for a stopped node ---- */
 

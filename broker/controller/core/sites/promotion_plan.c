@@ -4,8 +4,7 @@
 
 #include "base/check.h"
 #include "base/xalloc.h"
-#include "controller/core/core.h"
-#include "controller/core/requests/recovery.h"
+#include "controller/core/sites/layer.h"
 #include "peering/replication.h"
 
 enum {
@@ -15,22 +14,6 @@ enum {
 };
 
 /* ---- the inventory ---- */
-
-void on_inventory(struct controller_link *l, const void *message, struct body *body) {
-    const Mr__Inventory *m = message;
-    struct shard_inventory *in = &l->shard->inventory;
-    if (m->request == SITES_SWEEP)
-        shards_sweep(l->shard, m);
-    comparison_on_inventory(l->shard, m);
-    if (!in->request || m->request != in->request || in->complete ||
-        in->count + m->n_logs > 4 * (size_t)CLUSTER_PARTITIONS_MAX)
-        return;
-    xgrow(&in->logs, &in->capacity, in->count + m->n_logs, sizeof *in->logs);
-    for (size_t i = 0; i < m->n_logs; i++)
-        in->logs[in->count++] = *m->logs[i];
-    in->complete = m->last;
-    in->safe_point = m->safe_point;
-}
 
 bool inventory_take(struct controller *c, const struct node_set *nodes) {
     struct promotion *p = &c->promotion;
@@ -51,14 +34,6 @@ bool inventory_take(struct controller *c, const struct node_set *nodes) {
         complete &= waited >= (runs ? INVENTORY_US : INVENTORY_DOWN_US) && sites_own(c)[0];
     }
     return complete && (shards_own_known(c) || waited >= INVENTORY_US);
-}
-
-void inventory_end(struct controller *c) {
-    c->promotion.inventory_at = 0;
-    SHARDS_EACH(c, s) {
-        free(s->inventory.logs);
-        s->inventory = (struct shard_inventory){0};
-    }
 }
 
 static const struct shard_inventory *inventory_of(const struct controller *c, member_t member) {

@@ -2,7 +2,7 @@
 #include "controller/core/sites/safe_point.h"
 
 #include "base/minmax.h"
-#include "controller/core/core.h"
+#include "controller/core/sites/layer.h"
 #include "testing/mutation.h"
 
 enum {

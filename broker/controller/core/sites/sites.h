@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-/* A controller's part in two sites (cluster/metadata/sites.h): their names, the votes in a switch, and their status.
+/* A controller's part in two sites (cluster/metadata/sites.h): their names, the votes in a switch, and their
+ * status.
  */
 #ifndef MAILROOM_CONTROLLER_SITES_H
 #define MAILROOM_CONTROLLER_SITES_H
@@ -22,23 +23,14 @@ struct sites_state {
     enum standby_state reported;
 };
 
-const char *sites_own(const struct controller *c); /* "": none */
-bool sites_stands_by(const struct controller *c, const char *node);
-/* The node is at the other site than this one. n may be NULL. */
-bool sites_distant(const struct controller *c, const struct metadata_node *n);
-/* The same, and no switch is in progress: neither needs frequent news of the other. */
-bool sites_apart(const struct controller *c, const struct metadata_node *n);
 /* A new standby node is about to get its share of the copies. */
 bool sites_will_spread(const struct controller *c);
 /* The site in the node's configuration; NULL: not known. */
 const char *sites_configured(struct controller *c, const struct metadata_node *n);
-/* For the leading controller: the site that should have the votes. In a switch, they move last. */
-const char *sites_voting(const struct controller *c);
 
 /* Whether the standby's state allows a switch to this site. *wait: ask again at a later tick. */
 enum err sites_check_switch(struct controller *c, const char *site, bool *wait, struct err_detail *detail);
 void sites_changed(struct controller *c);
-void sites_tick(struct controller *c);
 
 const char *standby_state_name(enum standby_state state);
 /* For people. False: the state needs no attention. */

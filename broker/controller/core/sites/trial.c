@@ -11,7 +11,7 @@
 
 #include "base/level.h"
 #include "base/minmax.h"
-#include "controller/core/core.h"
+#include "controller/core/sites/layer.h"
 
 enum { TEXT_BYTES = 400 };
 
@@ -25,11 +25,6 @@ static usec_t time_left(struct controller *c) {
             ends = p->introduction.trial_ends;
     }
     return ends > now ? ends - now : 0;
-}
-
-uint32_t trial_kept_level(const struct controller *c) {
-    uint32_t level = metadata_level(c->metadata);
-    return MAX(level, LEVEL_OLDEST);
 }
 
 /* The new release may be what crashes on such a partition, so the way back stays open. */

@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-/* Passes the shards' reports of damage and holes (cluster/liveness/faults.h) on to gateways and to `cluster status`.
+/* Passes the shards' reports of damage and holes (cluster/liveness/faults.h) on to gateways and to `cluster
+ * status`.
  */
 #ifndef MAILROOM_CONTROLLER_DAMAGE_H
 #define MAILROOM_CONTROLLER_DAMAGE_H
 
 #include "cluster/liveness/faults.h"
-#include "controller/core/core.h"
+#include "controller/core/status/layer.h"
 
 void damage_note(struct controller *c, member_t member, const Mr__ShardLoad *m);
 /* Sends the partitions with faults to the gateways again, because their state also depends on the nodes. */

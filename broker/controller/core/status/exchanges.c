@@ -9,32 +9,8 @@
  * Shards also confirm changed settings and subscriptions, whose records were sent earlier in the turn, so
  * that no later publish misses a new subscription.
  */
-#include "controller/core/core.h"
 #include "controller/core/host/pending_request.h"
-
-static void send_news(struct controller_link *l, const struct exchange_news *news) {
-    const struct metadata *m = l->controller->metadata;
-    size_t at = 0;
-    do {
-        struct encoder piece = {0};
-        at = exchange_news_piece(news, at, &piece);
-        if (l->kind == LINK_GATEWAY)
-            SEND(l->link, map, .cluster_id = metadata_cluster_id(m), .version = metadata_index(m),
-                 .exchange_news = {piece.size, piece.data});
-        else
-            SEND(l->link, records, .exchange_news = {piece.size, piece.data});
-        encoder_free(&piece);
-    } while (at < news->bytes.size);
-    l->table_version = news->to;
-}
-
-void exchanges_table(struct controller_link *l) {
-    const struct exchanges *x = metadata_exchanges(l->controller->metadata);
-    struct exchange_news table = {.whole = true, .to = x->version};
-    exchanges_encode_at(x, link_level(l->link), &table.bytes);
-    send_news(l, &table);
-    encoder_free(&table.bytes);
-}
+#include "controller/core/status/layer.h"
 
 void exchanges_update(struct controller_link *l) {
     struct controller *c = l->controller;
@@ -42,7 +18,7 @@ void exchanges_update(struct controller_link *l) {
     if (l->table_version < c->news.from)
         exchanges_table(l);
     else if (l->table_version != c->news.to)
-        send_news(l, &c->news);
+        exchanges_send_news(l, &c->news);
 }
 
 void exchanges_drop_edits(struct controller *c) {

@@ -21,8 +21,8 @@
 #include <string.h>
 
 #include "base/minmax.h"
-#include "controller/core/core.h"
 #include "controller/core/host/pending_request.h"
+#include "controller/core/status/layer.h"
 #include "testing/mutation.h"
 
 enum {

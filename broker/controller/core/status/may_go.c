@@ -7,7 +7,7 @@
 #include <stdio.h>
 
 #include "cluster/liveness/waits.h"
-#include "controller/core/core.h"
+#include "controller/core/status/layer.h"
 #include "model/status/states.h"
 
 enum { TEXT_BYTES = NAME_BYTES_MAX + 256 };

@@ -16,9 +16,9 @@
 
 #include "base/text.h"
 #include "base/xalloc.h"
-#include "cluster/placement/claims.h"
 #include "cluster/liveness/waits.h"
-#include "controller/core/core.h"
+#include "cluster/placement/claims.h"
+#include "controller/core/status/layer.h"
 #include "journal/scrub.h"
 
 enum {

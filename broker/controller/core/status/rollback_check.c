@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Asks the other controllers whether this disk was set back (rlog/history.h). */
-#include "controller/core/core.h"
+#include "controller/core/status/layer.h"
 #include "peering/replication.h"
 
 /* The mark of an idle node ages too, so that the others can tell the node from a copy of its disk (moves.h).

@@ -12,7 +12,7 @@
 #include "base/level.h"
 #include "base/xalloc.h"
 #include "cluster/control/operation.h"
-#include "controller/core/core.h"
+#include "controller/core/status/layer.h"
 #include "controller/core/status/damage.h"
 #include "controller/core/status/vhosts.h"
 #include "model/status/states.h"

@@ -3,7 +3,7 @@
 #ifndef MAILROOM_CONTROLLER_VHOSTS_H
 #define MAILROOM_CONTROLLER_VHOSTS_H
 
-#include "controller/core/core.h"
+#include "controller/core/status/layer.h"
 
 void on_vhost_list(struct controller_link *l, const Mr__Request *m);
 /* The command for a request to create, update or delete a host. False: *detail is the reply, perhaps ERR_OK.

@@ -10,9 +10,9 @@
 #include "base/minmax.h"
 #include "base/text.h"
 #include "cluster/liveness/waits.h"
-#include "controller/core/core.h"
-#include "controller/core/status/damage.h"
 #include "controller/core/nodes/memory_warnings.h"
+#include "controller/core/status/damage.h"
+#include "controller/core/status/layer.h"
 #include "journal/scrub.h"
 #include "model/status/states.h"
 

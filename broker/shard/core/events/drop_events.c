@@ -10,8 +10,8 @@
 
 #include "base/minmax.h"
 #include "base/xalloc.h"
-#include "shard/core/core.h"
 #include "shard/core/events/drop_sample.h"
+#include "shard/core/events/layer.h"
 #include "shard/core/events/losses.h"
 
 enum {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * Sums the drops of a shard's mailboxes (mailbox/queue/drops.h) into events. The limits hold for each cause by
- * itself, so a flood of expired messages hides no job that has used up its attempts.
+ * Sums the drops of a shard's mailboxes (mailbox/queue/drops.h) into events. The limits hold for each cause
+ * by itself, so a flood of expired messages hides no job that has used up its attempts.
  *
  * - A mailbox has a tally. Its first event comes after a second. While the drops go on, the pause between
  *   its events doubles, up to the cause's period. A pause without a drop ends the tally.

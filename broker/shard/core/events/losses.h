@@ -12,7 +12,7 @@
 #ifndef MAILROOM_SHARD_LOSSES_H
 #define MAILROOM_SHARD_LOSSES_H
 
-#include "shard/core/core.h"
+#include "shard/core/events/layer.h"
 
 enum loss_kind {
     LOSS_EXHAUSTED, /* messages were dropped after their last attempt */

@@ -3,8 +3,8 @@
 #include <inttypes.h>
 
 #include "base/counters.h"
-#include "shard/core/core.h"
 #include "shard/core/events/drop_events.h"
+#include "shard/core/events/layer.h"
 
 void notices_report(struct hosted_partition *h, const struct mailbox_effect *e) {
     enum mailbox_notice kind = e->notice.kind;

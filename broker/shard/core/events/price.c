@@ -4,9 +4,9 @@
 #include <stdio.h>
 
 #include "model/removal.h"
-#include "shard/core/core.h"
 #include "shard/core/events/drop_events.h"
 #include "shard/core/events/drop_sample.h"
+#include "shard/core/events/layer.h"
 
 bool price_show(const struct hosted_partition *h, const Mr__PriceAsk *ask, Mr__Price *out) {
     struct mailbox_settings asked, after = h->settings;

@@ -4,7 +4,7 @@
 #include <utlist.h>
 
 #include "base/minmax.h"
-#include "shard/core/core.h"
+#include "shard/core/host/layer.h"
 
 static void unlist(struct hosted_partition *h) {
     if (h->change.number)

@@ -7,7 +7,7 @@
 #include <xxhash.h>
 
 #include "base/xalloc.h"
-#include "shard/core/core.h"
+#include "shard/core/limits/layer.h"
 
 enum {
     SEGMENT_US = 1,      /* pause of the disk's review, for each segment that it visits */

@@ -4,8 +4,8 @@
  * orders its largest asides to make room (shedding.h), a little before publishers would be refused.
  *
  * Asides have caused a shortage only if they hold three quarters of the room. Room that goes to somebody
- * else, such as another program, is like a lowered limit (cluster/placement/allowance.h): it takes no letter. Space
- * that the journal is going to free counts as free.
+ * else, such as another program, is like a lowered limit (cluster/placement/allowance.h): it takes no letter.
+ * Space that the journal is going to free counts as free.
  *
  * The shards of a node tell each other their sums, and all peers their orders (DISK_STATE).
  */

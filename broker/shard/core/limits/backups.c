@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "shard/core/limits/backups.h"
 
-#include "shard/core/core.h"
+#include "shard/core/limits/layer.h"
 
 enum { BACKUP_LEASE_US = 20000000, HELD_PART = 4 /* of the backlog limit is the least room for holds */ };
 

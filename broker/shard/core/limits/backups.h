@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-/* The backups that hold messages of this shard (mailbox/requests/hold.h). Each has one lease for all of its holds. */
+/* The backups that hold messages of this shard (mailbox/requests/hold.h). Each has one lease for all of its
+ * holds. */
 #ifndef MAILROOM_SHARD_BACKUPS_H
 #define MAILROOM_SHARD_BACKUPS_H
 

@@ -3,9 +3,18 @@
 
 #include <stdlib.h>
 
+#include "base/level.h"
+#include "base/minmax.h"
+#include "base/search.h"
 #include "base/xalloc.h"
-#include "shard/core/core.h"
+#include "mailbox/consumers/lifetime.h"
+#include "model/consumer_timeout.h"
+#include "peering/replication.h"
 #include "shard/core/limits/intake.h"
+#include "shard/core/limits/layer.h"
+#include "testing/mutation.h"
+#include <inttypes.h>
+#include <string.h>
 
 enum {
     /* Each new partition and each failover leaves followers behind for a moment. After a start, there is no
@@ -57,4 +66,20 @@ void behind_send(struct shard *s, usec_t now) {
     free(m->partitions);
     *all =
         (struct shard_behind){.link = l->id, .next_at = now + (usec_t)HASH_COUNT(s->partitions) * VISIT_US};
+}
+
+/* A replica that waits for room may do so for long, and its node serves clients meanwhile. A standby's copy
+ * applies only up to its safe mark. */
+static bool catches_up(const struct hosted_partition *h) {
+    if (!h->partition || intake_waits(h))
+        return false;
+    bool is_voter = replica_set_has(&h->record.current, h->shard->self);
+    return !replica_current(h->partition->replica) || (is_voter && rlog_reads(h->partition->log));
+}
+
+bool shard_caught_up(const struct shard *s) {
+    for (const struct hosted_partition *h = s->partitions; h; h = h->hh.next)
+        if (catches_up(h))
+            return false;
+    return s->records_complete;
 }

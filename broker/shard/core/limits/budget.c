@@ -3,7 +3,7 @@
 
 #include "base/minmax.h"
 #include "mailbox/retention/aside.h"
-#include "shard/core/core.h"
+#include "shard/core/limits/layer.h"
 #include "testing/mutation.h"
 
 enum {

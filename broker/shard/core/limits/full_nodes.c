@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "shard/core/limits/full_nodes.h"
 
-#include "shard/core/core.h"
+#include "shard/core/limits/layer.h"
 #include "testing/mutation.h"
 
 enum {

@@ -5,7 +5,7 @@
 
 #include "base/minmax.h"
 #include "journal/staging.h"
-#include "shard/core/core.h"
+#include "shard/core/limits/layer.h"
 
 enum {
     EMPTY_MEMORY_BYTES_MAX = 4096, /* such a copy takes no more than a new mailbox would */

@@ -3,7 +3,7 @@
 #ifndef MAILROOM_SHARD_LIMIT_EVENTS_H
 #define MAILROOM_SHARD_LIMIT_EVENTS_H
 
-#include "shard/core/core.h"
+#include "shard/core/limits/layer.h"
 
 void limit_events_refused(struct hosted_partition *h,
                           const struct mailbox_effect *e);     /* for MAILBOX_REFUSED */

@@ -7,7 +7,7 @@
 #include "base/minmax.h"
 #include "base/xalloc.h"
 #include "model/vhosts.h"
-#include "shard/core/core.h"
+#include "shard/core/limits/layer.h"
 
 /* Of each kind, the report keeps the fullest. */
 static void add(struct near_bounds *all, struct memory_bound bound) {

@@ -8,7 +8,7 @@
 #include "base/xalloc.h"
 #include "journal/scrub.h"
 #include "model/status/states.h"
-#include "shard/core/core.h"
+#include "shard/core/limits/layer.h"
 #include "testing/mutation.h"
 
 static bool is_overdue(const struct shard *s, usec_t since) {
@@ -105,20 +105,6 @@ static bool majority_receives(const struct hosted_partition *h, const struct rep
     return slow && (slow + complete) * 2 > set->count;
 }
 
-static bool has_work(const struct hosted_partition *h) {
-    const struct replica *r = h->partition ? h->partition->replica : NULL;
-    return r && replica_leading(r) && (replica_commit(r) < replica_last_index(r) || lease_in_doubt(h));
-}
-
-void progress_watch(struct hosted_partition *h) {
-    struct progress *g = &h->shard->progress;
-    if (h->progress.watched || !has_work(h))
-        return;
-    h->progress = (struct partition_progress){.watched = true, .reported_at = g->awake, .moved_at = g->awake};
-    xgrow(&g->watched, &g->watched_capacity, g->watched_count + 1, sizeof *g->watched);
-    g->watched[g->watched_count++] = h->id;
-}
-
 /* Without this report, the controller seals a leader that takes long to commit its first entry. */
 static void report_slow_start(struct hosted_partition *h) {
     usec_t awake = h->shard->progress.awake;
@@ -161,7 +147,7 @@ static void check_leaders(struct shard *s) {
     usec_t until = shard_spent(s) + SHARD_LOOK_US;
     for (bool in_time = true; in_time && g->next < g->watched_count; in_time = shard_spent(s) < until) {
         struct hosted_partition *h = shard_find(s, g->watched[g->next]);
-        if (h && has_work(h)) {
+        if (h && leader_has_work(h)) {
             g->next++;
             leases_read(h);
             check_leader(h);

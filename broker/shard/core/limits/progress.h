@@ -67,7 +67,6 @@ struct progress {
     size_t stuck;              /* in the last pass */
 };
 
-void progress_watch(struct hosted_partition *h);        /* after each pump */
 void progress_probe(struct shard *s);                   /* a gateway's link has fallen silent */
 void progress_check(struct shard *s);                   /* every SHARD_CONFIRM_US, unless the shard is idle */
 void progress_expect_check(struct shard *s, usec_t at); /* a later check means that the process was paused */

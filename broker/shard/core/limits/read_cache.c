@@ -9,7 +9,7 @@
 #include "base/minmax.h"
 #include "base/xalloc.h"
 #include "proto/batch_body.h"
-#include "shard/core/core.h"
+#include "shard/core/limits/layer.h"
 #include "testing/mutation.h"
 
 enum {

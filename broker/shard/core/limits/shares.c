@@ -9,7 +9,7 @@
 #include "base/xalloc.h"
 #include "model/vhost_share.h"
 #include "model/vhosts.h"
-#include "shard/core/core.h"
+#include "shard/core/limits/layer.h"
 
 enum {
     FINE_STEPS = 1024, /* the node knows each host's sum to this part of the backlog limit, */

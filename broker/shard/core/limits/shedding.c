@@ -9,7 +9,7 @@
 #include "base/search.h"
 #include "base/xalloc.h"
 #include "mailbox/retention/aside.h"
-#include "shard/core/core.h"
+#include "shard/core/limits/layer.h"
 
 enum {
     LOOK_US = 10000,   /* between two looks at the asides, */

@@ -16,7 +16,7 @@
 #include "model/removal.h"
 #include "model/vhost_share.h"
 #include "proto/batch.h"
-#include "shard/core/core.h"
+#include "shard/core/limits/layer.h"
 
 enum {
     REPORT_US = 1000000,       /* after a change in a host without a limit */

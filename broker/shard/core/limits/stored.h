@@ -3,8 +3,8 @@
  * The limits of a virtual host on stored messages and bytes, without a round trip for a publish.
  *
  * The leader of a partition reports what the partition stores to all controllers. Each controller adds the
- * reports up, and sends the sums of limited hosts to the shards of its node (controller/core/nodes/stored.h). A
- * shard adds its own changes that a sum does not include yet, and refuses batches at the limit. So a host
+ * reports up, and sends the sums of limited hosts to the shards of its node (controller/core/nodes/stored.h).
+ * A shard adds its own changes that a sum does not include yet, and refuses batches at the limit. So a host
  * overshoots only by a batch for each shard, and by what other shards have stored without this one's
  * knowledge. To keep that small, a shard reports as soon as a host has changed by a hundredth of its limit.
  *

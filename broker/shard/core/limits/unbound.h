@@ -2,7 +2,7 @@
 #ifndef MAILROOM_SHARD_UNBOUND_H
 #define MAILROOM_SHARD_UNBOUND_H
 
-#include "shard/core/core.h"
+#include "shard/core/limits/layer.h"
 
 /* A mailbox with neither a subscription nor retention counts as unbound. The record decides, because a leader
  * has it before the creation of a subscription returns. A scheduled message may find a subscription when it

@@ -143,7 +143,6 @@ void partition_serve(struct partition *p, usec_t now); /* for saving.c: the mail
 
 /* from_gateways.c: passes on what the shard knows about a partition. Call it before each pump. */
 struct hosted_partition;
-void gateways_prepare(struct hosted_partition *h);
 void deliver_waiting(struct hosted_partition *h); /* deliver.c: sends the runs that need not wait any longer */
 /* Before each pump: see partition.promotion. */
 void partition_finish_promotion(struct partition *p, usec_t now);

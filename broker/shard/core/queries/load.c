@@ -7,7 +7,7 @@
 
 #include "base/xalloc.h"
 #include "journal/scrub.h"
-#include "shard/core/core.h"
+#include "shard/core/queries/layer.h"
 #include "shard/core/replication/health.h"
 #include "shard/core/events/losses.h"
 #include "shard/core/limits/intake.h"

@@ -380,13 +380,6 @@ static void on_batch(struct wanted_batch *wanted, struct shard *shard, struct bo
         peek_reply(shard, p, ERR_NOT_LEADER);
 }
 
-bool peeks_wait(const struct hosted_partition *h) {
-    for (const struct peek *p = h->shard->peeks; p; p = p->next)
-        if (p->partition == h->id)
-            return true;
-    return false;
-}
-
 void peeks_turn(struct shard *s) {
     struct peek *p, *next;
     DL_FOREACH_SAFE(s->peeks, p, next) {

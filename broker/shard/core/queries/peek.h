@@ -3,7 +3,7 @@
 #ifndef MAILROOM_SHARD_PEEK_H
 #define MAILROOM_SHARD_PEEK_H
 
-#include "shard/core/core.h"
+#include "shard/core/queries/layer.h"
 
 struct peek {
     struct wanted_batch batch; /* first */

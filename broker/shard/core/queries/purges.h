@@ -6,7 +6,7 @@
 
 #include "mailbox/requests/removal.h"
 #include "mailbox/requests/rewind.h"
-#include "shard/core/core.h"
+#include "shard/core/queries/layer.h"
 
 struct purge {
     uint64_t request, partition;

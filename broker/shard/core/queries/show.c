@@ -13,7 +13,7 @@
 #include "mailbox/consumers/lifetime.h"
 #include "model/status/states.h"
 #include "mailbox/queue/drops.h"
-#include "shard/core/core.h"
+#include "shard/core/queries/layer.h"
 #include "shard/core/replication/health.h"
 #include "shard/core/events/losses.h"
 

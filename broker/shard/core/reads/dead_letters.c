@@ -15,7 +15,7 @@
 
 #include "base/body.h"
 #include "base/xalloc.h"
-#include "shard/core/core.h"
+#include "shard/core/reads/layer.h"
 #include "testing/mutation.h"
 
 #define DETOUR_US (60 * USEC_S) /* then this node's gateway is tried again */

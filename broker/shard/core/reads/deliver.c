@@ -16,8 +16,14 @@
 #include "base/xalloc.h"
 #include "mailbox/dispatch/withheld.h"
 #include "proto/batch_body.h"
-#include "shard/core/core.h"
+#include "shard/core/reads/layer.h"
 #include "testing/mutation.h"
+#include <inttypes.h>
+#include "mailbox/consumers/lifetime.h"
+#include "shard/core/limits/unbound.h"
+#include "testing/fault.h"
+#include "mailbox/queue/drops.h"
+#include "shard/core/limits/limit_events.h"
 
 enum { READ_AHEAD_RUNS = 128, READ_AHEAD_BYTES = 2 << 20 };
 
@@ -389,4 +395,16 @@ void deliver_forget(struct hosted_partition *h) {
     h->runs_head = h->runs_capacity = 0;
     h->checking = 0;
     read_cache_forget(h);
+}
+
+void gateways_return_credit(struct hosted_partition *h, uint64_t gateway, const struct consumer_id *consumer,
+                            const char *subscription, uint32_t credit) {
+    struct shard_link *l = gateways_find(h->shard, gateway);
+    Mr__CreditBack m = MR__CREDIT_BACK__INIT;
+    m.partition = h->id;
+    m.consumer_id = CONSUMER_BYTES(consumer);
+    m.subscription = (char *)(uintptr_t)subscription;
+    m.credit = credit;
+    if (l)
+        frame_send_credit_back(shard_out(l), &m, NULL, 0);
 }

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "base/xalloc.h"
-#include "shard/core/core.h"
+#include "shard/core/reads/layer.h"
 
 enum {
     TURN_US = 1000000,

@@ -8,7 +8,7 @@
 #include "base/body.h"
 #include "base/minmax.h"
 #include "base/xalloc.h"
-#include "shard/core/core.h"
+#include "shard/core/reads/layer.h"
 
 enum {
     READING_BYTES_MAX = 512 << 10, /* the last read may exceed it */

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * Gives the readers of a shard (mailbox/consumers/readers.h) their batches, and the confirmation of their leader.
+ * Gives the readers of a shard (mailbox/consumers/readers.h) their batches, and the confirmation of their
+ * leader.
  *
  * The disk gets only a few of their reads at a time, so that other reads never wait behind many. A batch then
  * stays in memory until a reader has passed it, so that small credit does not mean many reads. If memory is

@@ -5,7 +5,7 @@
 
 #include "base/xalloc.h"
 #include "peering/replication.h"
-#include "shard/core/core.h"
+#include "shard/core/replication/layer.h"
 
 enum {
     ASK_AGAIN_US = 100000,

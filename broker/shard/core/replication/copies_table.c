@@ -4,8 +4,8 @@
 
 #include "base/check.h"
 #include "base/xalloc.h"
-#include "shard/core/core.h"
 #include "shard/core/replication/health.h"
+#include "shard/core/replication/layer.h"
 
 enum { MARKS_VERSION = 1, LOGS_PER_FRAME = 256 };
 

@@ -44,8 +44,6 @@ void crashes_follow(struct hosted_partition *h, const Mr__PartitionRecord *m);
 void crashes_report(struct hosted_partition *h);
 /* Asks for a new epoch if the record names a stopped replica as the leader. */
 void crashes_decline_lead(struct hosted_partition *h);
-/* Opens the replicas whose pause is over, and forgets old crashes. Call it about once a second, or more. */
-void crashes_check(struct shard *s);
 void crashes_forget(struct hosted_partition *h); /* the shard no longer has the partition */
 bool crashes_stopped(const struct hosted_partition *h);
 bool crashes_quarantined(const struct hosted_partition *h);

@@ -3,7 +3,7 @@
 #ifndef MAILROOM_SHARD_HEALTH_H
 #define MAILROOM_SHARD_HEALTH_H
 
-#include "shard/core/core.h"
+#include "shard/core/replication/layer.h"
 
 /* Call for a partition that has had an event. True: it has a fault, so it must stay in shard.active. */
 bool health_check(struct hosted_partition *h);

@@ -6,7 +6,7 @@
 #ifndef MAILROOM_SHARD_HOLES_H
 #define MAILROOM_SHARD_HOLES_H
 
-#include "shard/core/core.h"
+#include "shard/core/replication/layer.h"
 
 /* For struct rlogs. */
 bool holes_ask(void *partition, member_t member, struct hole_name name);

@@ -9,7 +9,8 @@
  * majority then has the messages, whichever nodes start first.
  */
 #include "base/xalloc.h"
-#include "shard/core/core.h"
+#include "mailbox/queue/drops.h"
+#include "shard/core/replication/layer.h"
 
 enum { ASK_US = 50000, PROGRESS_US = 1000000, REPORT_US = 500000, SEARCH_US = 1000000 };
 
@@ -159,4 +160,26 @@ const char *shard_why_unsaved(const struct hosted_partition *h) {
     if (!has_majority(h, true))
         return "no majority of its replicas is up";
     return seals_has_room(h) ? "saving made no progress" : "a replica's disk has no room";
+}
+
+bool seals_has_room(const struct hosted_partition *h) {
+    const struct journal *j = h->shard->journal;
+    const struct partition *p = h->partition;
+    uint64_t needed = p->saving.stage == SAVING_COPIES ? 0 : mailbox_memory(p->mailbox);
+    return !peers_disk_full(h) && journal_space(j) > journal_reserve(j) + needed;
+}
+
+bool seals_request_saving(struct hosted_partition *h, usec_t until) {
+    struct partition *p = h->partition;
+    if (h->settings.durability != DURABILITY_NONE)
+        return false;
+    if (mailbox_leading(p->mailbox)) {
+        h->to_save = mailbox_volatile_messages(h->partition->mailbox);
+        if (!seals_has_room(h))
+            return false;
+    }
+    if (until > p->saving.wanted_until)
+        p->saving.wanted_until = until;
+    shard_touch(h);
+    return mailbox_leading(p->mailbox) || p->saving.stage != SAVING_IDLE;
 }

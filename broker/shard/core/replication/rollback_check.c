@@ -4,7 +4,7 @@
  * before its peer has said what it remembers.
  */
 #include "peering/replication.h"
-#include "shard/core/core.h"
+#include "shard/core/replication/layer.h"
 
 void rollback_check_receive(struct shard_link *l, const Mr__History *m) {
     struct shard *s = l->shard;

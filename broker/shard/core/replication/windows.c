@@ -2,7 +2,7 @@
 #include "shard/core/replication/windows.h"
 
 #include "base/minmax.h"
-#include "shard/core/core.h"
+#include "shard/core/replication/layer.h"
 
 static struct window *window_to(void *partition, member_t member) {
     struct peer *p = peers_find(((struct hosted_partition *)partition)->shard, member);

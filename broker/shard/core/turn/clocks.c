@@ -5,7 +5,7 @@
 #include <stdlib.h>
 
 #include "base/minmax.h"
-#include "shard/core/core.h"
+#include "shard/core/turn/layer.h"
 
 enum {
     ASK_FIRST_US = 100000, /* a new link is often busy, so it is measured again soon */

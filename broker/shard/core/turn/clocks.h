@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * The steady clocks of this shard and its peers (mailbox/leader/clock.h). A shard's steady clock is its wall clock
- * minus all steps that it has seen. The journal keeps their sum (rlog/history.h).
+ * The steady clocks of this shard and its peers (mailbox/leader/clock.h). A shard's steady clock is its wall
+ * clock minus all steps that it has seen. The journal keeps their sum (rlog/history.h).
  */
 #ifndef MAILROOM_SHARD_CLOCKS_H
 #define MAILROOM_SHARD_CLOCKS_H

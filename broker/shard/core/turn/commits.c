@@ -5,7 +5,7 @@
 
 #include "base/minmax.h"
 #include "base/xalloc.h"
-#include "shard/core/core.h"
+#include "shard/core/turn/layer.h"
 
 static void list(struct link_commits *all, uint64_t partition) {
     xgrow(&all->ids, &all->capacity, all->count + 1, sizeof *all->ids);

@@ -4,7 +4,7 @@
 #include <utlist.h>
 
 #include "base/minmax.h"
-#include "shard/core/core.h"
+#include "shard/core/turn/layer.h"
 #include "testing/mutation.h"
 
 enum { REVIEW_PAUSE_US = 500 }; /* for each partition, so that reviews take about 0.1 % of a core */

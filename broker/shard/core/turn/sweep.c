@@ -2,7 +2,7 @@
 #include "shard/core/turn/sweep.h"
 
 #include "base/xalloc.h"
-#include "shard/core/core.h"
+#include "shard/core/turn/layer.h"
 
 /* Small slices, so that the seals of a failover do not wait behind the sweep for the lost link. */
 enum { SWEEP_SLICE_US = 4000, SWEEP_PARTITIONS_MAX = 256 };
