@@ -11,7 +11,7 @@ void merged_check_delivery(struct process *leader, uint64_t partition, uint64_t 
         return;
     usec_t ttl = d->ledger->settings.ttl;
     sim_count(leader->sim, RARE_merged_waiting);
-    if (b == edge_batch(d, ttl))
+    if (b == merged_ttl_batch(d, ttl))
         sim_count(leader->sim, RARE_merged_expiring);
     if (ttl && stamp + ttl <= log_time(d))
         sim_violation(leader->sim, "fresh",

@@ -173,7 +173,7 @@ static void check_holds(struct sim *s) {
         struct process *p = sim_shard(s, i, 0);
         const struct partition *at =
             p->up && p->frozen_until < s->lasting->began ? shard_partition(p, 1) : NULL;
-        if (at && hold_find(at->mailbox, BACKUP))
+        if (at && backup_pin_find(at->mailbox, BACKUP))
             sim_violation(s, "released", "%s keeps the hold of a dead backup", p->name);
     }
 }

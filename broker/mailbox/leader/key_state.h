@@ -5,7 +5,7 @@
 
 #include "base/heap.h"
 #include "base/units.h"
-#include "mailbox/leader/key_line.h"
+#include "mailbox/leader/key_queue.h"
 #include "mailbox/ledger/ranges.h"
 
 enum { TURN_OF_KEY, TURN_OF_OWNER }; /* heap_node.kind in keys.runnable */
@@ -30,7 +30,7 @@ struct key {               /* it has messages that wait or are under way */
     uint32_t in_run;       /* its messages in the delivery that is being prepared */
     uint64_t waiting;      /* READY, and below keys.looked */
     uint64_t runnable;     /* so many of these could be delivered now */
-    struct line line;      /* the waiting messages, except extra->returned */
+    struct key_queue line; /* the waiting messages, except extra->returned */
     int64_t round;         /* of its next turn */
     struct heap_node turn; /* while it is runnable: by round, then by its first message */
     struct heap_node rank; /* in keys.longest */

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* The results of a peek into a mailbox (mailbox.h), or into a backup's hold of one (hold.h). */
+/* The results of a peek into a mailbox (mailbox.h), or into a backup's hold of one (backup_pin.h). */
 #ifndef MAILROOM_MAILBOX_PEEKED_H
 #define MAILROOM_MAILBOX_PEEKED_H
 

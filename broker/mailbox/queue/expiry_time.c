@@ -5,8 +5,9 @@
 #include "mailbox/queue/layer.h"
 #include "proto/batch_parts.h"
 
-int64_t edge_stamp(const struct dispatcher *d, const struct stored_batch *b, uint64_t offset, uint64_t *end) {
-    const struct edge *e = &d->edge;
+int64_t merged_ttl_stamp(const struct dispatcher *d, const struct stored_batch *b, uint64_t offset,
+                         uint64_t *end) {
+    const struct merged_ttl *e = &d->merged_ttl;
     usec_t ttl = d->ledger->settings.ttl;
     if (!ttl || !b->merged)
         return b->stamp;
@@ -15,7 +16,7 @@ int64_t edge_stamp(const struct dispatcher *d, const struct stored_batch *b, uin
     if (first > newest_expired)
         return first;
     if (e->index != b->index || !e->parts)
-        return b->stamp; /* either all have expired, or edge_read will have them looked at again */
+        return b->stamp; /* either all have expired, or merged_ttl_read will have them looked at again */
     size_t own = LOWER_BOUND(i, 0, e->count, b->base + e->parts[i].first + e->parts[i].count <= offset);
     size_t living = LOWER_BOUND(i, 0, e->count, e->parts[i].stamp <= newest_expired);
     if (own < living && living < e->count)
@@ -51,7 +52,7 @@ int64_t expiry_time(const struct ledger *l, const struct stored_batch *b, uint64
 
 int64_t expiry_in(const struct queue *q, const struct stored_batch *b, uint64_t offset, uint64_t *end) {
     bool zero;
-    int64_t stamp = edge_stamp(q->dispatcher, b, offset, end);
+    int64_t stamp = merged_ttl_stamp(q->dispatcher, b, offset, end);
     int64_t at = expiry_of_stamp(q->dispatcher->ledger, b, stamp, offset, end, &zero);
     return zero && offset < q->offered ? INT64_MIN : at;
 }

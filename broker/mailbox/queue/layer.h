@@ -52,10 +52,10 @@ bool queue_is_exclusive(const struct queue *q);
 bool queue_is_in_partition_0(const struct queue *q);
 struct mailbox_effect *credit_return(struct consumer *c);
 
-/* ---- key_line.c ---- */
-void line_push(struct line *l, uint64_t first, uint64_t end); /* first: at least l->last */
-void line_drop_below(struct line *l, uint64_t offset);
-void line_free(struct line *l); /* afterwards, the line is empty and usable */
+/* ---- key_queue.c ---- */
+void key_queue_push(struct key_queue *l, uint64_t first, uint64_t end); /* first: at least l->last */
+void key_queue_drop_below(struct key_queue *l, uint64_t offset);
+void key_queue_free(struct key_queue *l); /* afterwards, the line is empty and usable */
 
 /* ---- key_table.c ---- */
 /* key_table.c */
@@ -128,7 +128,8 @@ enum aside_use aside_for(const struct dispatcher *d, enum dead_letter_reason rea
 /* ---- expiry_time.c ---- */
 /* A stamp that tells whether the mailbox's ttl has ended for a message, and otherwise when to ask again.
  * Lowers *end to the first message for which the answer differs. */
-int64_t edge_stamp(const struct dispatcher *d, const struct stored_batch *b, uint64_t offset, uint64_t *end);
+int64_t merged_ttl_stamp(const struct dispatcher *d, const struct stored_batch *b, uint64_t offset,
+                         uint64_t *end);
 /* Whether the first of these messages of b has expired. Cuts r to those for which the same holds. */
 bool expiry_reached(const struct queue *q, const struct stored_batch *b, struct range *r);
 /* The log time at which a message expires; 0: never. */

@@ -47,7 +47,7 @@ int64_t mailbox_letter_weight(const struct mailbox *m) {
     uint64_t most = 0;
     if (!ledger_weighs(&m->ledger.settings))
         return mailbox_stored(m).bytes;
-    if (weighing_is_due(d))
+    if (byte_count_is_due(d))
         return -1;
     for (size_t i = 0; i < d->queues_count; i++)
         most = MAX(most, limits_queue_amount(d->queues[i]).bytes);
@@ -139,7 +139,7 @@ uint64_t mailbox_shed(struct mailbox *m, enum letter_measure measure, int64_t ke
                       struct mailbox_effects *fx) {
     struct dispatcher *d = dispatcher_at(m, now, fx);
     bool weighs = measure == BY_WEIGHT && ledger_weighs(&m->ledger.settings);
-    if (!d || has_drop_in_flight(d) || (weighs && weighing_is_due(d)))
+    if (!d || has_drop_in_flight(d) || (weighs && byte_count_is_due(d)))
         return 0;
     struct amount excess = {0};
     if (measure == BY_NUMBER)

@@ -4,8 +4,8 @@
 #define MAILROOM_MAILBOX_RETENTION_LAYER_H
 
 #include "mailbox/queue/layer.h"
-#include "mailbox/retention/edge.h"
 #include "mailbox/retention/expiry.h"
+#include "mailbox/retention/merged_ttl.h"
 #include "mailbox/retention/merging.h"
 #include "mailbox/retention/purge.h"
 
@@ -44,11 +44,11 @@ void limits_changed(struct dispatcher *d); /* a SETTINGS entry is committed */
 void limits_drop_committed(struct dispatcher *d, const struct proposal *p);
 void on_retention(struct dispatcher *d);
 
-/* ---- weighing.c ---- */
-void weighing_recount(struct dispatcher *d);
-bool weighing_is_due(const struct dispatcher *d);
-void weighing_arm(struct dispatcher *d);
-void weighing_turn(struct dispatcher *d);
-void weighing_read(struct dispatcher *d, uint64_t index, const struct body *body);
+/* ---- byte_count.c ---- */
+void byte_count_recount(struct dispatcher *d);
+bool byte_count_is_due(const struct dispatcher *d);
+void byte_count_arm(struct dispatcher *d);
+void byte_count_turn(struct dispatcher *d);
+void byte_count_read(struct dispatcher *d, uint64_t index, const struct body *body);
 
 #endif

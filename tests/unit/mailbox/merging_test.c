@@ -238,5 +238,5 @@ STORY(merging, a_read_for_a_byte_cap_may_end_after_the_merge,
     cr_assert(not(mailbox_batch_live(w->leader, reads.items[0].index)));
     w->fx = reads;
     finish(w);
-    cr_expect(not(weighing_is_due(w->leader->dispatcher)));
+    cr_expect(not(byte_count_is_due(w->leader->dispatcher)));
 }

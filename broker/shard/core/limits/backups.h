@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-/* The backups that hold messages of this shard (mailbox/requests/hold.h). Each has one lease for all of its
- * holds. */
+/* The backups that hold messages of this shard (mailbox/requests/backup_pin.h). Each has one lease for all of
+ * its holds. */
 #ifndef MAILROOM_SHARD_BACKUPS_H
 #define MAILROOM_SHARD_BACKUPS_H
 
-#include "mailbox/requests/hold.h"
+#include "mailbox/requests/backup_pin.h"
 #include "wire/frames.h"
 
 struct hosted_partition;
@@ -18,7 +18,7 @@ struct shard_backups {
         usec_t until;
         bool seals; /* the backup has chosen its mailboxes */
     } leases[SHARD_BACKUPS_MAX];
-    size_t held_bytes; /* sum of holds_memory */
+    size_t held_bytes; /* sum of backup_pins_memory */
 };
 
 /* Carries out a backup's request on the leader, and renews the lease. */

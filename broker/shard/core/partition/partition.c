@@ -9,7 +9,7 @@
 #include "base/level.h"
 #include "base/minmax.h"
 #include "base/xalloc.h"
-#include "mailbox/requests/hold.h"
+#include "mailbox/requests/backup_pin.h"
 #include "proto/batch_body.h"
 #include "testing/fault.h"
 #include "testing/mutation.h"
@@ -364,7 +364,7 @@ static void problem(void *owner, enum rlog_problem problem, uint64_t index) {
 
 static bool needs_log(void *owner) {
     const struct partition *p = owner;
-    return holds_need_log(p->mailbox);
+    return backup_pins_need_log(p->mailbox);
 }
 
 static bool needs_entry(void *owner, uint64_t index) {

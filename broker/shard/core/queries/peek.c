@@ -47,10 +47,10 @@ static ProtobufCBinaryData copy(struct found *f, struct batch_string s, size_t m
     return (ProtobufCBinaryData){size, size ? memcpy(xmalloc(size), s.data, size) : NULL};
 }
 
-static void copy_settled(struct found *f, const struct mailbox *box, const struct hold *hold) {
+static void copy_settled(struct found *f, const struct mailbox *box, const struct backup_pin *hold) {
     Mr__PeekedMessage *m = &f->message;
     struct settler by[MAILBOX_SUBSCRIPTIONS_MAX];
-    size_t count = hold ? hold_settled_by(hold, m->offset, by) : mailbox_settled_by(box, m->offset, by);
+    size_t count = hold ? backup_pin_settled_by(hold, m->offset, by) : mailbox_settled_by(box, m->offset, by);
     m->settled = count ? xmalloc(2 * count * sizeof(char *)) : NULL;
     m->replays = count ? m->settled + count : NULL;
     for (size_t i = 0; i < count; i++) {
@@ -136,7 +136,7 @@ static void add(struct peek *p, const struct mailbox *box, const struct batch_me
         return;
     struct found *f = found_new(p, m, at);
     if (p->what.stored && !p->what.scheduled)
-        copy_settled(f, box, hold_find(box, p->what.backup));
+        copy_settled(f, box, backup_pin_find(box, p->what.backup));
     xgrow(&p->found, &p->capacity, p->count + 1, sizeof(Mr__PeekedMessage *));
     memmove(&p->found[low + 1], &p->found[low], (p->count++ - low) * sizeof(Mr__PeekedMessage *));
     p->found[low] = &f->message;
@@ -171,7 +171,7 @@ static void collect(const struct hosted_partition *hosted, struct peek *p, const
     batch_read_header(body_head(batch), &h);
     struct batch_parts parts = batch_body_parts(batch);
     const struct mailbox *box = hosted->partition->mailbox;
-    const struct hold *hold = hold_find(box, p->what.backup);
+    const struct backup_pin *hold = backup_pin_find(box, p->what.backup);
     p->reads_ahead = batch->size <= SMALL_BATCH_BYTES;
     for (uint32_t i = 0; i < end && batch_next(&cursor, &m); i++) {
         if (i == parts.part.first + parts.part.count)
@@ -182,23 +182,23 @@ static void collect(const struct hosted_partition *hosted, struct peek *p, const
         at.time += p->run.to_wall;
         if (due_before(at, p->from))
             continue;
-        if (hold ? !hold_hides(hold, p->what.scheduled, at.number) : !mailbox_hides(box, p->what.scheduled, at.number))
+        if (hold ? !backup_pin_hides(hold, p->what.scheduled, at.number) : !mailbox_hides(box, p->what.scheduled, at.number))
             add(p, box, &m, at);
     }
 }
 
 /* Sets p->run; its count is 0 at the end. */
 static enum err next_run(struct peek *p, const struct mailbox *m) {
-    const struct hold *hold = hold_find(m, p->what.backup);
-    if (p->what.backup && !(hold && hold_state(hold).sealed))
+    const struct backup_pin *hold = backup_pin_find(m, p->what.backup);
+    if (p->what.backup && !(hold && backup_pin_state(hold).sealed))
         return ERR_TOO_LATE;
-    if (hold && hold_state(hold).gave_way)
+    if (hold && backup_pin_state(hold).gave_way)
         return ERR_TOO_LARGE;
     p->skew = mailbox_skew(m);
     if (p->what.scheduled) {
         struct due until = peek_is_full(p) ? position(p, p->count - 1) : (struct due){INT64_MAX, UINT64_MAX};
         p->from = (struct due){p->what.from_due, p->what.from};
-        p->run = hold ? hold_peek_scheduled(hold, p->run.index + 1, &p->from, until)
+        p->run = hold ? backup_pin_peek_scheduled(hold, p->run.index + 1, &p->from, until)
                       : mailbox_peek_scheduled(m, p->run.index + 1, &p->from, until);
         return ERR_OK;
     }
@@ -208,7 +208,7 @@ static enum err next_run(struct peek *p, const struct mailbox *m) {
     if (peek_is_full(p) || p->gap.messages)
         return ERR_OK;
     if (hold)
-        p->run = hold_peek(hold, from);
+        p->run = backup_pin_peek(hold, from);
     else
         code = mailbox_peek(m, p->what.stored ? NULL : p->subscription, from, &p->run);
     p->from = (struct due){0, p->run.first};

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "mailbox/retention/edge.h"
+#include "mailbox/retention/merged_ttl.h"
 
 #include <stdlib.h>
 
@@ -10,7 +10,7 @@
 
 enum { RETRY_US = 1000000 };
 
-const struct stored_batch *edge_batch(const struct dispatcher *d, usec_t ttl) {
+const struct stored_batch *merged_ttl_batch(const struct dispatcher *d, usec_t ttl) {
     const struct batches *all = &d->ledger->batches;
     if (!ttl || !all->merged.total)
         return NULL;
@@ -19,11 +19,11 @@ const struct stored_batch *edge_batch(const struct dispatcher *d, usec_t ttl) {
     return b && batch_stamp_near(all, b, b->base) <= newest_expired ? b : NULL;
 }
 
-const struct stored_batch *edge_follow(struct dispatcher *d) {
-    struct edge *e = &d->edge;
-    const struct stored_batch *b = edge_batch(d, d->ledger->settings.ttl);
+const struct stored_batch *merged_ttl_follow(struct dispatcher *d) {
+    struct merged_ttl *e = &d->merged_ttl;
+    const struct stored_batch *b = merged_ttl_batch(d, d->ledger->settings.ttl);
     if (e->index && (!b || b->index != e->index))
-        edge_free(d);
+        merged_ttl_free(d);
     if (!b || e->parts || e->reading_bytes || e->retry_at > d->now)
         return b;
     e->index = b->index;
@@ -32,16 +32,16 @@ const struct stored_batch *edge_follow(struct dispatcher *d) {
     return b;
 }
 
-enum wait_cause edge_wait(struct queue *q) {
-    const struct edge *e = &q->dispatcher->edge;
-    const struct stored_batch *b = edge_follow(q->dispatcher);
+enum wait_cause merged_ttl_wait(struct queue *q) {
+    const struct merged_ttl *e = &q->dispatcher->merged_ttl;
+    const struct stored_batch *b = merged_ttl_follow(q->dispatcher);
     if (!b || e->parts || !ranges_covered(&q->messages, b->base, batch_end(b)))
         return WAIT_NOTHING;
     return e->retry_at ? WAIT_READ : WAIT_REMOVAL;
 }
 
-void edge_read(struct dispatcher *d, uint64_t index, const struct body *body) {
-    struct edge *e = &d->edge;
+void merged_ttl_read(struct dispatcher *d, uint64_t index, const struct body *body) {
+    struct merged_ttl *e = &d->merged_ttl;
     if (e->index != index || e->parts)
         return;
     const struct stored_batch *b = batches_by_index(&d->ledger->batches, index);
@@ -63,11 +63,11 @@ void edge_read(struct dispatcher *d, uint64_t index, const struct body *body) {
     expiry_revisit(d, b, 0);
 }
 
-size_t edge_memory(const struct dispatcher *d) {
-    return d->edge.capacity * sizeof *d->edge.parts;
+size_t merged_ttl_memory(const struct dispatcher *d) {
+    return d->merged_ttl.capacity * sizeof *d->merged_ttl.parts;
 }
 
-void edge_free(struct dispatcher *d) {
-    free(d->edge.parts);
-    d->edge = (struct edge){0};
+void merged_ttl_free(struct dispatcher *d) {
+    free(d->merged_ttl.parts);
+    d->merged_ttl = (struct merged_ttl){0};
 }

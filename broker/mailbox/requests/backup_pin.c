@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-/* A hold copies what is settled, but not the list of batches: it notes a batch only when that dies. */
-#include "mailbox/requests/hold.h"
+/* A pin copies what is settled, but not the list of batches: it notes a batch only when that dies. */
+#include "mailbox/requests/backup_pin.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -15,15 +15,15 @@ struct held_subscription {
     struct ranges settled, replayed;
 };
 
-struct hold {
-    struct hold *next;
+struct backup_pin {
+    struct backup_pin *next;
     const struct mailbox *mailbox;
     uint64_t backup;
-    struct hold_state state;
+    struct backup_pin_state state;
     struct held_subscription *subscriptions;
     size_t subscriptions_count;
     uint64_t retained_from; /* UINT64_MAX: no retention */
-    uint64_t deleted;       /* messages, before the hold began */
+    uint64_t deleted;       /* messages, before the pin began */
     uint64_t next_offset;   /* these two are as of the beginning */
     uint64_t next_subscription;
     uint64_t end;          /* the first offset to leave out */
@@ -35,8 +35,8 @@ struct hold {
     usec_t skew;
 };
 
-/* Adds those that the hold does not know yet. */
-static void add_subscriptions(struct hold *h, bool with_settlements) {
+/* Adds those that the pin does not know yet. */
+static void add_subscriptions(struct backup_pin *h, bool with_settlements) {
     const struct ledger *l = &h->mailbox->ledger;
     size_t known = h->subscriptions_count;
     for (size_t i = 0; i < l->subscriptions_count; i++) {
@@ -56,33 +56,34 @@ static void add_subscriptions(struct hold *h, bool with_settlements) {
     }
 }
 
-struct hold *hold_begin(struct mailbox *m, uint64_t backup, usec_t now) {
+struct backup_pin *backup_pin_begin(struct mailbox *m, uint64_t backup, usec_t now) {
     const struct ledger *l = &m->ledger;
     bool retains = settings_retain(&l->settings);
-    struct hold *h = xmalloc(sizeof *h);
-    *h = (struct hold){.mailbox = m,
-                       .backup = backup,
-                       .state = {.began = now, .untouched = l->messages == l->next_offset, .messages = 1},
-                       .next_offset = l->next_offset,
-                       .next_subscription = l->next_subscription,
-                       .retained_from = retains ? l->release_below : UINT64_MAX,
-                       .deleted = l->next_offset - l->stored_messages,
-                       .end = UINT64_MAX};
+    struct backup_pin *h = xmalloc(sizeof *h);
+    *h = (struct backup_pin){
+        .mailbox = m,
+        .backup = backup,
+        .state = {.began = now, .untouched = l->messages == l->next_offset, .messages = 1},
+        .next_offset = l->next_offset,
+        .next_subscription = l->next_subscription,
+        .retained_from = retains ? l->release_below : UINT64_MAX,
+        .deleted = l->next_offset - l->stored_messages,
+        .end = UINT64_MAX};
     add_subscriptions(h, true);
     for (size_t i = 0; i < h->subscriptions_count; i++)
         h->state.untouched &= !h->subscriptions[i].settled.total;
-    LL_PREPEND(m->holds, h);
+    LL_PREPEND(m->pins, h);
     return h;
 }
 
-struct hold *hold_find(const struct mailbox *m, uint64_t backup) {
-    struct hold *h;
-    LL_SEARCH_SCALAR(m->holds, h, backup, backup);
+struct backup_pin *backup_pin_find(const struct mailbox *m, uint64_t backup) {
+    struct backup_pin *h;
+    LL_SEARCH_SCALAR(m->pins, h, backup, backup);
     return h;
 }
 
-/* A message that has left the schedule has an offset below the end, so the hold has each one once. */
-void hold_seal(struct hold *h) {
+/* A message that has left the schedule has an offset below the end, so the pin has each one once. */
+void backup_pin_seal(struct backup_pin *h) {
     const struct ledger *l = &h->mailbox->ledger;
     if (h->state.sealed)
         return;
@@ -106,15 +107,15 @@ void hold_seal(struct hold *h) {
     h->state.messages = h->end - h->deleted + h->schedule.messages;
 }
 
-struct hold_state hold_state(const struct hold *h) {
+struct backup_pin_state backup_pin_state(const struct backup_pin *h) {
     return h->state;
 }
 
-bool hold_suits_new(const struct mailbox *m) {
+bool backup_pin_suits_new(const struct mailbox *m) {
     return !m->ledger.next_offset && mailbox_admits(m, &(struct consumer_id){{0}});
 }
 
-static void hold_clear(struct hold *h) {
+static void backup_pin_clear(struct backup_pin *h) {
     for (size_t i = 0; i < h->subscriptions_count; i++) {
         free(h->subscriptions[i].name);
         ranges_free(&h->subscriptions[i].settled);
@@ -127,23 +128,23 @@ static void hold_clear(struct hold *h) {
     ranges_free(&h->removed);
     free(h->subscriptions);
     free(h->bodies);
-    *h = (struct hold){.next = h->next, .mailbox = h->mailbox, .backup = h->backup, .state = h->state};
+    *h = (struct backup_pin){.next = h->next, .mailbox = h->mailbox, .backup = h->backup, .state = h->state};
 }
 
-void holds_give_way(struct mailbox *m) {
-    for (struct hold *h = m->holds; h; h = h->next) {
-        hold_clear(h);
+void backup_pins_give_way(struct mailbox *m) {
+    for (struct backup_pin *h = m->pins; h; h = h->next) {
+        backup_pin_clear(h);
         h->state.sealed = h->state.gave_way = true;
     }
 }
 
-void holds_drop(struct mailbox *m, uint64_t backup) {
-    for (struct hold **at = &m->holds, *h; (h = *at);) {
+void backup_pins_drop(struct mailbox *m, uint64_t backup) {
+    for (struct backup_pin **at = &m->pins, *h; (h = *at);) {
         if (backup && h->backup != backup) {
             at = &h->next;
         } else {
             *at = h->next;
-            hold_clear(h);
+            backup_pin_clear(h);
             free(h);
         }
     }
@@ -151,10 +152,10 @@ void holds_drop(struct mailbox *m, uint64_t backup) {
 
 /* ---- dead batches ---- */
 
-void holds_keep(void *mailbox, const struct stored_batch *batch) {
+void backup_pins_keep(void *mailbox, const struct stored_batch *batch) {
     const struct mailbox *m = mailbox;
     struct body *body = batch_extra(&m->ledger.batches, batch)->body;
-    for (struct hold *h = m->holds; h; h = h->next) {
+    for (struct backup_pin *h = m->pins; h; h = h->next) {
         if (batch->base >= h->end)
             continue;
         ranges_set(&h->dead, batch->base, batch_end(batch),
@@ -170,16 +171,16 @@ void holds_keep(void *mailbox, const struct stored_batch *batch) {
     }
 }
 
-bool holds_need_log(const struct mailbox *m) {
-    for (const struct hold *h = m->holds; h; h = h->next)
+bool backup_pins_need_log(const struct mailbox *m) {
+    for (const struct backup_pin *h = m->pins; h; h = h->next)
         if (h->dead.total || h->schedule.count)
             return m->ledger.settings.durability != DURABILITY_NONE;
     return false;
 }
 
-size_t holds_memory(const struct mailbox *m) {
+size_t backup_pins_memory(const struct mailbox *m) {
     size_t sum = 0;
-    for (const struct hold *h = m->holds; h; h = h->next)
+    for (const struct backup_pin *h = m->pins; h; h = h->next)
         sum += ranges_memory(&h->dead) + ranges_memory(&h->removed) + ranges_memory(&h->schedule.cancelled) +
                h->bodies_bytes;
     return sum;
@@ -188,7 +189,7 @@ size_t holds_memory(const struct mailbox *m) {
 /* ---- reading ---- */
 
 /* The first batch, dead or not, that ends above the offset. */
-static struct mailbox_peeked batch_from(const struct hold *h, uint64_t offset) {
+static struct mailbox_peeked batch_from(const struct backup_pin *h, uint64_t offset) {
     const struct batches *all = &h->mailbox->ledger.batches;
     const struct range *dead = ranges_from(&h->dead, offset);
     const struct stored_batch *b = dead && dead->first <= offset ? NULL : batches_from(all, offset);
@@ -203,7 +204,7 @@ static struct mailbox_peeked batch_from(const struct hold *h, uint64_t offset) {
                                    .body = h->bodies ? h->bodies[dead->value.b] : NULL};
 }
 
-struct mailbox_peeked hold_peek(const struct hold *h, uint64_t from) {
+struct mailbox_peeked backup_pin_peek(const struct backup_pin *h, uint64_t from) {
     for (;;) {
         uint64_t first = MAX(from, h->retained_from), end = h->end, stop;
         for (size_t i = 0; i < h->subscriptions_count; i++) {
@@ -226,16 +227,17 @@ struct mailbox_peeked hold_peek(const struct hold *h, uint64_t from) {
     }
 }
 
-struct mailbox_peeked hold_peek_scheduled(const struct hold *h, uint64_t index, struct due *from,
-                                          struct due until) {
+struct mailbox_peeked backup_pin_peek_scheduled(const struct backup_pin *h, uint64_t index, struct due *from,
+                                                struct due until) {
     return schedule_peek(&h->schedule, h->skew, index, from, until);
 }
 
-bool hold_hides(const struct hold *h, bool scheduled, uint64_t number) {
+bool backup_pin_hides(const struct backup_pin *h, bool scheduled, uint64_t number) {
     return ranges_has(scheduled ? &h->schedule.cancelled : &h->removed, number);
 }
 
-size_t hold_settled_by(const struct hold *h, uint64_t offset, struct settler out[MAILBOX_SUBSCRIPTIONS_MAX]) {
+size_t backup_pin_settled_by(const struct backup_pin *h, uint64_t offset,
+                             struct settler out[MAILBOX_SUBSCRIPTIONS_MAX]) {
     size_t count = 0;
     for (size_t i = 0; i < h->subscriptions_count && count < MAILBOX_SUBSCRIPTIONS_MAX; i++) {
         const struct held_subscription *s = &h->subscriptions[i];

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "mailbox/leader/key_line.h"
+#include "mailbox/leader/key_queue.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -9,13 +9,13 @@
 
 enum { RUN_BYTES_MAX = 20, SPREAD_BYTES = 31 };
 
-static void put_varint(struct line *l, uint64_t value) {
+static void put_varint(struct key_queue *l, uint64_t value) {
     for (; value >= 128; value >>= 7)
         l->bytes[l->size++] = (uint8_t)(value | 128);
     l->bytes[l->size++] = (uint8_t)value;
 }
 
-static uint64_t take_varint(struct line *l) {
+static uint64_t take_varint(struct key_queue *l) {
     uint64_t value = 0;
     for (unsigned shift = 0;; shift += 7) {
         uint8_t byte = l->bytes[l->head++];
@@ -27,7 +27,7 @@ static uint64_t take_varint(struct line *l) {
 
 /* Gives back the bytes before the head, and leaves room to grow by half. The room differs between lines, so
  * that those which grow at one pace are not all copied in one turn. */
-static void repack(struct line *l) {
+static void repack(struct key_queue *l) {
     uint32_t used = l->size - l->head;
     if (l->head)
         memmove(l->bytes, l->bytes + l->head, used);
@@ -37,7 +37,7 @@ static void repack(struct line *l) {
     l->bytes = xrealloc(l->bytes, l->capacity);
 }
 
-void line_push(struct line *l, uint64_t first, uint64_t end) {
+void key_queue_push(struct key_queue *l, uint64_t first, uint64_t end) {
     if (l->first == l->end) {
         l->first = first;
         l->end = end;
@@ -54,21 +54,21 @@ void line_push(struct line *l, uint64_t first, uint64_t end) {
     l->last = end;
 }
 
-void line_drop_below(struct line *l, uint64_t offset) {
+void key_queue_drop_below(struct key_queue *l, uint64_t offset) {
     while (l->end <= offset && l->head < l->size) {
         uint64_t word = take_varint(l);
         l->first = l->end + (word >> 1);
         l->end = l->first + (word & 1 ? take_varint(l) : 1);
     }
     if (l->end <= offset)
-        line_free(l);
+        key_queue_free(l);
     else if (l->first < offset)
         l->first = offset;
     if (l->head > l->capacity - l->capacity / 4)
         repack(l);
 }
 
-void line_free(struct line *l) {
+void key_queue_free(struct key_queue *l) {
     free(l->bytes);
-    *l = (struct line){0};
+    *l = (struct key_queue){0};
 }

@@ -11,11 +11,11 @@
 
 enum { READS_MAX = 256, READ_BYTES_MAX = 1 << 20, BATCHES_PER_TURN = 4096, RETRY_US = 1000000 };
 
-bool weighing_is_due(const struct dispatcher *d) {
+bool byte_count_is_due(const struct dispatcher *d) {
     const struct batches *all = &d->ledger->batches;
-    if (d->weighing.counted != UINT64_MAX)
+    if (d->byte_count.counted != UINT64_MAX)
         return true;
-    return all->sizes.known < all->count && !d->weighing.done && ledger_weighs(&d->ledger->settings);
+    return all->sizes.known < all->count && !d->byte_count.done && ledger_weighs(&d->ledger->settings);
 }
 
 static void count_in_queues(struct dispatcher *d, uint64_t first, uint64_t end, bool adds) {
@@ -38,34 +38,34 @@ static void weigh(struct dispatcher *d, const struct stored_batch *b, const stru
 }
 
 static void count_piece(struct dispatcher *d) {
-    uint64_t first = d->weighing.counted;
-    d->weighing.counted = dispatcher_piece_end(d, first, UINT64_MAX);
-    count_in_queues(d, first, d->weighing.counted, true);
-    weighing_arm(d);
+    uint64_t first = d->byte_count.counted;
+    d->byte_count.counted = dispatcher_piece_end(d, first, UINT64_MAX);
+    count_in_queues(d, first, d->byte_count.counted, true);
+    byte_count_arm(d);
 }
 
-void weighing_recount(struct dispatcher *d) {
+void byte_count_recount(struct dispatcher *d) {
     for (size_t i = 0; i < d->queues_count; i++)
         d->queues[i]->limited_bytes = d->queues[i]->dying_bytes = d->queues[i]->delayed_bytes = 0;
-    d->weighing.counted = d->ledger->settings.max_bytes ? 0 : UINT64_MAX;
+    d->byte_count.counted = d->ledger->settings.max_bytes ? 0 : UINT64_MAX;
     if (d->ledger->settings.max_bytes) {
         count_piece(d);
     } else { /* merges will forget sizes */
-        d->weighing.done = false;
-        d->weighing.next = 0;
+        d->byte_count.done = false;
+        d->byte_count.next = 0;
     }
 }
 
 static void ask(struct dispatcher *d, const struct stored_batch *b) {
-    ranges_set(&d->weighing.reading, b->index, b->index + 1, (struct range_value){.b = b->bytes});
-    d->weighing.bytes += b->bytes;
+    ranges_set(&d->byte_count.reading, b->index, b->index + 1, (struct range_value){.b = b->bytes});
+    d->byte_count.bytes += b->bytes;
     effect_add(d->fx, MAILBOX_READ)->index = b->index;
 }
 
-void weighing_turn(struct dispatcher *d) {
-    struct weighing *w = &d->weighing;
+void byte_count_turn(struct dispatcher *d) {
+    struct byte_count *w = &d->byte_count;
     const struct batches *all = &d->ledger->batches;
-    if (!weighing_is_due(d) || w->reading.total)
+    if (!byte_count_is_due(d) || w->reading.total)
         return;
     if (w->counted != UINT64_MAX) {
         count_piece(d);
@@ -87,16 +87,16 @@ void weighing_turn(struct dispatcher *d) {
         else
             ask(d, b);
     }
-    weighing_arm(d);
+    byte_count_arm(d);
 }
 
-void weighing_arm(struct dispatcher *d) {
-    if (weighing_is_due(d) && !d->weighing.reading.total && !d->weighing.timer.place)
-        heap_put(&d->timers, &d->weighing.timer, d->now + 1);
+void byte_count_arm(struct dispatcher *d) {
+    if (byte_count_is_due(d) && !d->byte_count.reading.total && !d->byte_count.timer.place)
+        heap_put(&d->timers, &d->byte_count.timer, d->now + 1);
 }
 
-void weighing_read(struct dispatcher *d, uint64_t index, const struct body *body) {
-    struct weighing *w = &d->weighing;
+void byte_count_read(struct dispatcher *d, uint64_t index, const struct body *body) {
+    struct byte_count *w = &d->byte_count;
     if (!ranges_has(&w->reading, index))
         return;
     struct range_value asked = ranges_from(&w->reading, index)->value;
@@ -110,5 +110,5 @@ void weighing_read(struct dispatcher *d, uint64_t index, const struct body *body
         heap_put(&d->timers, &w->timer, d->now + RETRY_US);
     }
     d->work = true;
-    weighing_arm(d);
+    byte_count_arm(d);
 }
