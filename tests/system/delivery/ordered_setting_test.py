@@ -206,7 +206,7 @@ class Release06(Case):
         node.cli('mailbox delete q')
         self.assertIn("add 'ordered-keys: true'", node.cli('definitions apply -', input=exported).stderr)
         ways['amqp091'](node, 'q')
-        self.assertEqual(order_of(node, 'q'), (False, 'round-robin'))
+        self.assertEqual(order_of(node, 'q'), (False, 'key'))
 
 
 if __name__ == '__main__':

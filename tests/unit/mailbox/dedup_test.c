@@ -35,7 +35,7 @@ static uint64_t stamp_of(const struct world *w, uint64_t offset) {
     return (uint64_t)batches_at(&w->leader->ledger.batches, offset)->stamp;
 }
 
-static void purge_ready(struct world *w) {
+static void purge_ready_ones(struct world *w) {
     uint64_t purged;
     cr_assert(eq(int, mailbox_purge_ready(w->leader, "default", &purged, w->now, &w->fx), ERR_OK));
     world_run(w);
@@ -137,7 +137,7 @@ STORY(dedup, a_purge_ends_the_window_from_its_proposal_on, DEFAULT()) {
 STORY(dedup, a_purge_of_ready_messages_leaves_scheduled_ones_known, DEFAULT()) {
     cr_expect(stores(w, NOW, NULL));
     cr_expect(stores(w, LATER, NULL));
-    purge_ready(w);
+    purge_ready_ones(w);
     cr_expect(stores(w, NOW, NULL));
     cr_expect(not(stores(w, LATER, NULL)));
 }
