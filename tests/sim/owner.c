@@ -97,7 +97,8 @@ static bool choose_run(struct sim *s, struct owner *o, const struct metadata *m)
 static bool run_may_be_over(struct sim *s, const struct owner *o) {
     if (!o->run.node)
         return false;
-    bool all_died = sim_controller(s, o->home)->down_at > o->homed_at;
+    const struct process *controller = sim_controller(s, o->home);
+    bool all_died = controller->down_at > o->homed_at || !controller->up; /* or it has never started */
     for (int i = 0; i < s->shards_per_node; i++)
         all_died &= sim_shard(s, o->home, i)->down_at > 0;
     return all_died || node_run(s, o->home) != o->run.run;
