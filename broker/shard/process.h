@@ -4,15 +4,16 @@
 #ifndef MAILROOM_SHARD_PROCESS_H
 #define MAILROOM_SHARD_PROCESS_H
 
+#include "peering/security.h"
 #include "shard/core/core.h"
 #include "shard/shard.h"
+#include "shard/slow_entry.h"
 #include "supervisor/child.h"
 #include "wire/dialer.h"
 #include "wire/frames.h"
 #include "wire/link.h"
 #include "wire/listener.h"
 #include "wire/loop.h"
-#include "peering/security.h"
 #include "wire/shares.h"
 
 enum {
@@ -78,6 +79,9 @@ struct shard_process {
     uint64_t next_link_id;
 
     struct loop_ticket synced, written, filled; /* from the journal's thread */
+
+    uint64_t working_on; /* see shard_calls */
+    struct slow_entry slow_entry;
 
     struct reader *reader;
     _Atomic usec_t stand_in_left; /* see reader_stand_in */

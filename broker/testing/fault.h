@@ -6,9 +6,15 @@
  *   message:NAME                each replica aborts at a publish, or at entries from its leader
  *   checkpoint:NAME             each replica aborts when the journal requests a checkpoint to free space
  *
+ * With these, each replica stays in an entry that creates or deletes a subscription:
+ *
+ *   slow:NAME                   and shows progress
+ *   hang:NAME                   and shows none
+ *
  * If MAILROOM_FAULT_FILE is set, the fault lasts only while that file exists.
  *
- * MAILROOM_FAULT_STATE_BYTES replaces the size up to which a partition can be copied (shard/core/partition/state_limit.h).
+ * MAILROOM_FAULT_STATE_BYTES replaces the size up to which a partition can be copied
+ * (shard/core/partition/state_limit.h).
  *
  * These macros only have an effect in builds with tests.
  */
@@ -16,21 +22,36 @@
 #define MAILROOM_FAULT_H
 
 #ifdef MAILROOM_FAULTS
+#include <poll.h>
+#include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 
-static inline void fault(const char *event, const char *mailbox) {
+#include "base/bulk.h"
+
+static inline bool fault_is_on(const char *event, const char *mailbox) {
     const char *wanted = getenv("MAILROOM_FAULT");
     size_t size = strlen(event);
     if (!wanted || strncmp(wanted, event, size) != 0 || wanted[size] != ':' ||
         strcmp(wanted + size + 1, mailbox) != 0)
-        return;
+        return false;
     const char *file = getenv("MAILROOM_FAULT_FILE");
-    if (!file || stat(file, &(struct stat){0}) == 0)
-        abort();
+    return !file || stat(file, &(struct stat){0}) == 0;
 }
-#define FAULT(event, mailbox) fault(event, mailbox)
+#define FAULT(event, mailbox) (fault_is_on(event, mailbox) ? abort() : (void)0)
+
+static inline void fault_delay(const char *mailbox) {
+    bulk_begin();
+    while (fault_is_on("slow", mailbox)) {
+        bulk_report();
+        poll(NULL, 0, 1);
+    }
+    while (fault_is_on("hang", mailbox))
+        poll(NULL, 0, 1);
+    bulk_end();
+}
+#define FAULT_DELAY(applies, mailbox) ((applies) ? fault_delay(mailbox) : (void)0)
 
 static inline unsigned long long fault_state_bytes(unsigned long long usual) {
     const char *wanted = getenv("MAILROOM_FAULT_STATE_BYTES");
@@ -39,8 +60,9 @@ static inline unsigned long long fault_state_bytes(unsigned long long usual) {
 }
 #define FAULT_STATE_BYTES(usual) fault_state_bytes(usual)
 #else
-#define FAULT_STATE_BYTES(usual) (usual)
-#define FAULT(event, mailbox) ((void)0)
+#define FAULT_STATE_BYTES(usual)      (usual)
+#define FAULT(event, mailbox)         ((void)0)
+#define FAULT_DELAY(applies, mailbox) ((void)0)
 #endif
 
 #endif

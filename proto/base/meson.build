@@ -3,6 +3,7 @@ base = declare_dependency(
     'avl.c',
     'body.c',
     'buckets.c',
+    'bulk.c',
     'check.c',
     'codec.c',
     'counters.c',

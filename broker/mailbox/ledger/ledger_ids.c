@@ -13,6 +13,7 @@
 #include <xxhash.h>
 
 #include "base/body.h"
+#include "base/bulk.h"
 #include "base/check.h"
 #include "base/search.h"
 #include "base/xalloc.h"
@@ -68,6 +69,7 @@ static uint64_t *bucket_of(const struct ids *ids, struct id_hash hash) {
 }
 
 static void link_newest(struct ids *ids, uint64_t position) {
+    bulk_mark();
     struct known_id *id = ids_at(ids, position);
     uint64_t *bucket = bucket_of(ids, id->hash);
     id->older = *bucket;

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "base/body.h"
+#include "base/bulk.h"
 #include "base/check.h"
 #include "base/minmax.h"
 #include "base/search.h"
@@ -93,6 +94,7 @@ struct amount schedule_waiting(const struct schedule *s) {
 }
 
 void schedule_add(struct schedule *s, const struct scheduled_batch *b) {
+    bulk_mark();
     xgrow(&s->items, &s->capacity, s->count + 1, sizeof *s->items);
     s->items[s->count++] = *b;
     s->messages += b->count - b->taken;

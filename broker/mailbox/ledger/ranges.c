@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/bulk.h"
 #include "base/large.h"
 #include "base/search.h"
 #include "base/xalloc.h"
@@ -77,6 +78,7 @@ void ranges_free(struct ranges *s) {
 
 /* The first range with end > offset. */
 static struct place place_of(const struct ranges *s, uint64_t offset) {
+    bulk_mark();
     size_t low = 0, high = s->count;
     if (high && s->chunks[high - 1].items[s->chunks[high - 1].count - 1].end <= offset)
         low = high;

@@ -17,3 +17,6 @@ test('shard_read_cache', executable('shard_read_cache_test', 'read_cache_test.c'
   meson.project_source_root() / 'broker/shard/core/limits/read_cache.c',
   include_directories: root, dependencies: [shard_core.partial_dependency(includes: true, compile_args: true, sources: true), batch, wire, dep_criterion]),
   suite: 'unit', timeout: 60)
+test('shard_slow_entry', executable('shard_slow_entry_test', 'slow_entry_test.c',
+  meson.project_source_root() / 'broker/shard/slow_entry.c',
+  include_directories: root, dependencies: [base, dep_criterion]), suite: 'unit', timeout: 60)

@@ -250,6 +250,7 @@ static void apply(void *owner, const struct entry *entry, usec_t now) {
     uint32_t level = mailbox_entry_level(entry);
     if (level > p->level)
         p->host->too_old(p->host_context, p, entry->index, level);
+    FAULT_DELAY(entry->type == ENTRY_SUBSCRIBE, p->name);
     if (begins_generation(p, entry))
         mailbox_promote(p->mailbox, p->promotion.epoch, p->promotion.generation);
     if (is_undone(p, entry))
