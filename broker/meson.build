@@ -1,5 +1,6 @@
 dep_yaml = dependency('yaml-0.1')
 dep_microhttpd = dependency('libmicrohttpd', version: '>=0.9.74')
+dep_seccomp = dependency('libseccomp', version: '>= 2.5.0')
 dep_proton = dependency('libqpid-proton')
 dep_rabbitmq = dependency('librabbitmq')
 

@@ -34,5 +34,5 @@ supervisor = declare_dependency(
     'tree.c',
     'upgrade.c',
     nng_cpu_count, nng_shared_port,
-    include_directories: root, dependencies: [base, config, login]),
+    include_directories: root, dependencies: [base, config, login, dep_seccomp]),
   include_directories: root, dependencies: [base, config, login])

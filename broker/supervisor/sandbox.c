@@ -4,14 +4,13 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <libgen.h>
-#include <linux/audit.h>
 #include <linux/capability.h>
-#include <linux/filter.h>
 #include <linux/fs.h>
 #include <linux/landlock.h>
 #include <linux/seccomp.h>
 #include <netinet/in.h>
 #include <sched.h>
+#include <seccomp.h>
 #include <stdbool.h>
 #include <stdint.h>
 #include <stdlib.h>
@@ -32,168 +31,205 @@ static bool opens_files(const struct sandbox_rights *r) {
     return r->reads[0] || r->writes[0];
 }
 
-/* ---- system calls: a filter ---- */
+/* ---- system calls ---- */
 
-#ifdef __x86_64__
-#define SANDBOX_ARCHITECTURE AUDIT_ARCH_X86_64
-#elif defined __aarch64__
-#define SANDBOX_ARCHITECTURE AUDIT_ARCH_AARCH64
+/*
+ * The lists below are complete only for these architectures. On others, the C library makes further calls,
+ * such as mmap2 or socketcall. libseccomp skips a call that the architecture does not have.
+ */
+#if defined __x86_64__ || defined __aarch64__
+static const bool has_lists = true;
+#else
+static const bool has_lists = false;
 #endif
 
-#ifdef SANDBOX_ARCHITECTURE
-/* Frequent ones first. Some exist only on x86_64, where programs use newer calls instead. */
-static const unsigned calls[] = {
-    __NR_futex, __NR_read, __NR_write, __NR_readv, __NR_writev, __NR_sendmsg, __NR_recvmsg, __NR_sendto,
-    __NR_recvfrom, __NR_epoll_pwait, __NR_epoll_ctl, __NR_ppoll, __NR_timerfd_settime,
-#ifdef __x86_64__
-    __NR_epoll_wait, __NR_poll, __NR_time,
-#endif
+/* The filters test these first, which matters before Linux 5.11. Later kernels cache the answers. */
+static const int frequent_calls[] = {SCMP_SYS(futex),       SCMP_SYS(read),       SCMP_SYS(write),
+                                     SCMP_SYS(readv),       SCMP_SYS(writev),     SCMP_SYS(sendmsg),
+                                     SCMP_SYS(recvmsg),     SCMP_SYS(sendto),     SCMP_SYS(recvfrom),
+                                     SCMP_SYS(epoll_pwait), SCMP_SYS(epoll_wait), SCMP_SYS(epoll_ctl),
+                                     SCMP_SYS(ppoll),       SCMP_SYS(poll),       SCMP_SYS(timerfd_settime)};
+
+static const int other_calls[] = {
     /* connections */
-    __NR_socket, __NR_bind, __NR_listen, __NR_accept, __NR_accept4, __NR_connect, __NR_shutdown,
-    __NR_getsockname, __NR_getpeername, __NR_getsockopt, __NR_setsockopt,
+    SCMP_SYS(bind), SCMP_SYS(listen), SCMP_SYS(accept), SCMP_SYS(accept4), SCMP_SYS(connect),
+    SCMP_SYS(shutdown), SCMP_SYS(getsockname), SCMP_SYS(getpeername), SCMP_SYS(getsockopt),
+    SCMP_SYS(setsockopt),
     /* descriptors */
-    __NR_close, __NR_fcntl, __NR_fstat, __NR_newfstatat, __NR_lseek, __NR_pread64, __NR_epoll_create1,
-    __NR_eventfd2, __NR_pipe2, __NR_timerfd_create,
+    SCMP_SYS(close), SCMP_SYS(fstat), SCMP_SYS(newfstatat), SCMP_SYS(lseek), SCMP_SYS(pread64),
+    SCMP_SYS(epoll_create1), SCMP_SYS(eventfd2), SCMP_SYS(pipe2), SCMP_SYS(timerfd_create),
     /* memory */
-    __NR_mmap, __NR_munmap, __NR_mremap, __NR_mprotect, __NR_madvise, __NR_brk,
+    SCMP_SYS(mmap), SCMP_SYS(munmap), SCMP_SYS(mremap), SCMP_SYS(mprotect), SCMP_SYS(madvise), SCMP_SYS(brk),
     /* threads and signals */
-    __NR_clone, __NR_set_robust_list, __NR_rseq, __NR_sched_yield, __NR_sched_getaffinity, __NR_getcpu,
-    __NR_gettid, __NR_getpid, __NR_tgkill, __NR_rt_sigprocmask, __NR_rt_sigaction, __NR_rt_sigreturn,
-    __NR_sigaltstack, __NR_restart_syscall, __NR_exit, __NR_exit_group,
+    SCMP_SYS(set_robust_list), SCMP_SYS(rseq), SCMP_SYS(sched_yield), SCMP_SYS(sched_getaffinity),
+    SCMP_SYS(getcpu), SCMP_SYS(gettid), SCMP_SYS(getpid), SCMP_SYS(rt_sigprocmask), SCMP_SYS(rt_sigaction),
+    SCMP_SYS(rt_sigreturn), SCMP_SYS(sigaltstack), SCMP_SYS(restart_syscall), SCMP_SYS(exit),
+    SCMP_SYS(exit_group),
     /* the rest */
-    __NR_clock_gettime, __NR_clock_getres, __NR_clock_nanosleep, __NR_nanosleep, __NR_gettimeofday,
-    __NR_getrandom, __NR_getrusage, __NR_sysinfo, __NR_uname, __NR_prctl, __NR_seccomp};
+    SCMP_SYS(clock_gettime), SCMP_SYS(clock_getres), SCMP_SYS(clock_nanosleep), SCMP_SYS(nanosleep),
+    SCMP_SYS(gettimeofday), SCMP_SYS(time), SCMP_SYS(getrandom), SCMP_SYS(getrusage), SCMP_SYS(sysinfo),
+    SCMP_SYS(uname)};
 
 /* Only for a process that opens files. */
-static const unsigned file_calls[] = {__NR_openat,       __NR_readlinkat, __NR_getdents64,
-                                      __NR_memfd_create, __NR_fchmod,     __NR_ftruncate};
+static const int file_calls[] = {SCMP_SYS(readlinkat), SCMP_SYS(getdents64), SCMP_SYS(memfd_create),
+                                 SCMP_SYS(fchmod), SCMP_SYS(ftruncate)};
 
-/* Only for one that writes files. */
-static const unsigned write_calls[] = {
-#ifdef __x86_64__
-    __NR_rename,    __NR_unlink,    __NR_mkdir,     __NR_chmod,
-#endif
-    __NR_renameat,  __NR_renameat2, __NR_unlinkat,  __NR_mkdirat, __NR_fchmodat, __NR_pwrite64, __NR_pwritev,
-    __NR_fdatasync, __NR_fsync,     __NR_fallocate, __NR_flock,   __NR_statfs,   __NR_fstatfs,  __NR_preadv2,
-    __NR_fadvise64};
+/* Only for a process that writes files. */
+static const int write_calls[] = {
+    SCMP_SYS(rename),    SCMP_SYS(unlink),    SCMP_SYS(mkdir),   SCMP_SYS(chmod),     SCMP_SYS(renameat),
+    SCMP_SYS(renameat2), SCMP_SYS(unlinkat),  SCMP_SYS(mkdirat), SCMP_SYS(fchmodat),  SCMP_SYS(pwrite64),
+    SCMP_SYS(pwritev),   SCMP_SYS(fdatasync), SCMP_SYS(fsync),   SCMP_SYS(fallocate), SCMP_SYS(flock),
+    SCMP_SYS(statfs),    SCMP_SYS(fstatfs),   SCMP_SYS(preadv2), SCMP_SYS(fadvise64), SCMP_SYS(openat)};
 
-/* An argument that must have one of these values. */
-struct condition {
-    unsigned call, argument;
-    uint32_t bits; /* bits to compare */
-    uint32_t values[3];
-};
+/* The calls that allow_arguments has rules for. */
+static const int checked_calls[] = {SCMP_SYS(socket),  SCMP_SYS(tgkill), SCMP_SYS(fcntl),    SCMP_SYS(clone),
+                                    SCMP_SYS(seccomp), SCMP_SYS(prctl),  SCMP_SYS(prlimit64)};
 
 enum {
-    FILTER_STEPS_MAX = 512,
     SOCKET_TYPE_BITS = 0xf,
-    FCNTL_HARMLESS = 7, /* F_SETOWN and others make the kernel send signals to any process */
-    ALL_BITS = -1
+    FCNTL_HARMLESS = 7,  /* F_SETOWN and others make the kernel send signals to any process */
+    API_WITH_THREADS = 2 /* seccomp_api_get(3): the call seccomp works, and can filter all threads */
 };
 
-struct filter {
-    struct sock_filter steps[FILTER_STEPS_MAX];
-    unsigned short size;
-};
+#define COUNT(list) (sizeof(list) / sizeof(list)[0])
+/* Conditions on an argument. They compare its lower half, because the kernel ignores the rest of an int. */
+#define BITS_ARE(argument, bits, value)                                                                      \
+    SCMP_CMP(argument, SCMP_CMP_MASKED_EQ, (uint32_t)(bits), (uint32_t)(value))
+#define IS(argument, value) BITS_ARE(argument, UINT32_MAX, value)
 
-#define LOAD(field) BPF_STMT(BPF_LD | BPF_W | BPF_ABS, (uint32_t)offsetof(struct seccomp_data, field))
-#define LOAD_UPPER(field) BPF_STMT(BPF_LD | BPF_W | BPF_ABS, (uint32_t)offsetof(struct seccomp_data, field) + 4)
-/* Skip this many instructions if the value is equal, or not equal. */
-#define IF_EQUAL(value, yes, no) BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, value, yes, no)
-#define ALLOW                    BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW)
-#define REFUSE(error)            BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ERRNO | (error))
-
-static void add(struct filter *f, const struct sock_filter *steps, size_t count) {
-    CHECK(f->size + count <= FILTER_STEPS_MAX);
-    memcpy(f->steps + f->size, steps, count * sizeof *steps);
-    f->size += (unsigned short)count;
-}
-#define ADD(filter, ...)                                                                                     \
+/* The action applies to a call that meets all of the conditions. */
+#define ADD_RULE(filter, action, call, ...)                                                                  \
     do {                                                                                                     \
-        const struct sock_filter steps[] = {__VA_ARGS__};                                                    \
-        add((filter), steps, sizeof steps / sizeof steps[0]);                                                \
+        const struct scmp_arg_cmp conditions[] = {__VA_ARGS__};                                              \
+        CHECK(seccomp_rule_add_array(filter, action, SCMP_SYS(call), COUNT(conditions), conditions) == 0);   \
     } while (0)
+#define ALLOW_IF(filter, call, ...) ADD_RULE(filter, SCMP_ACT_ALLOW, call, __VA_ARGS__)
 
-static void add_calls(struct filter *f, const unsigned *list, size_t count) {
+static void add_calls(scmp_filter_ctx filter, uint32_t action, const int *calls, size_t count) {
     for (size_t i = 0; i < count; i++)
-        ADD(f, IF_EQUAL(list[i], 0, 1), ALLOW);
+        CHECK(seccomp_rule_add(filter, action, calls[i], 0) == 0);
+}
+#define ALLOW_ALL(filter, list) add_calls(filter, SCMP_ACT_ALLOW, list, COUNT(list))
+
+static scmp_filter_ctx filter_open(uint32_t default_action) {
+    scmp_filter_ctx filter = seccomp_init(default_action);
+    CHECK(filter);
+    CHECK(seccomp_attr_set(filter, SCMP_FLTATR_ACT_BADARCH, SCMP_ACT_ERRNO(ENOSYS)) == 0);
+    CHECK(seccomp_attr_set(filter, SCMP_FLTATR_CTL_NNP, 0) == 0); /* sandbox_enter has set no_new_privs */
+    CHECK(seccomp_attr_set(filter, SCMP_FLTATR_API_SYSRAWRC, 1) == 0);
+    return filter;
 }
 
-/* Allows a call whose second argument is this command. */
-static void add_command(struct filter *f, unsigned call, uint32_t command) {
-    ADD(f, LOAD(nr), IF_EQUAL(call, 0, 3), LOAD(args[1]), IF_EQUAL(command, 0, 1), ALLOW);
+/* Frees the filter. Returns 0, or a negative errno. */
+static int filter_load(scmp_filter_ctx filter) {
+    int result = seccomp_load(filter);
+    seccomp_release(filter);
+    return result;
 }
 
-/* getrlimit is prlimit64 with the pid 0, and a null pointer as the new limit. */
-static void add_getrlimit(struct filter *f) {
-    ADD(f, LOAD(nr), IF_EQUAL(__NR_prlimit64, 0, 8), LOAD(args[0]), IF_EQUAL(0, 0, 5), LOAD(args[2]),
-        IF_EQUAL(0, 0, 3), LOAD_UPPER(args[2]), IF_EQUAL(0, 0, 1), ALLOW, REFUSE(EPERM));
+static void allow_calls(scmp_filter_ctx filter, const struct sandbox_rights *r) {
+    static const int lookup_calls[] = {SCMP_SYS(sendmmsg)};
+    for (size_t i = 0; i < COUNT(frequent_calls); i++)
+        CHECK(seccomp_syscall_priority(filter, frequent_calls[i], (uint8_t)(UINT8_MAX - i)) == 0);
+    ALLOW_ALL(filter, frequent_calls);
+    ALLOW_ALL(filter, other_calls);
+    if (opens_files(r))
+        ALLOW_ALL(filter, file_calls);
+    if (r->writes[0]) {
+        ALLOW_ALL(filter, write_calls);
+        ALLOW_IF(filter, ioctl, IS(1, FS_IOC_GETFLAGS));
+        ALLOW_IF(filter, ioctl, IS(1, FS_IOC_SETFLAGS));
+    } else if (r->reads[0]) {
+        /* Landlock does not cover shared memory, which /proc/self/fd opens again. */
+        ALLOW_IF(filter, openat, BITS_ARE(2, O_ACCMODE, O_RDONLY));
+    }
+    if (r->looks_up)
+        ALLOW_ALL(filter, lookup_calls);
+}
+
+static void allow_sockets(scmp_filter_ctx filter, bool with_datagrams) {
+    static const int families[] = {AF_INET, AF_INET6, AF_UNIX};
+    static const int types[] = {SOCK_STREAM, SOCK_DGRAM};
+    static const int protocols[] = {0, IPPROTO_TCP, IPPROTO_UDP};
+    size_t left_out = with_datagrams ? 0 : 1; /* the last type and the last protocol */
+    for (size_t f = 0; f < COUNT(families); f++)
+        for (size_t t = 0; t < COUNT(types) - left_out; t++)
+            for (size_t p = 0; p < COUNT(protocols) - left_out; p++)
+                ALLOW_IF(filter, socket, IS(0, families[f]), BITS_ARE(1, SOCKET_TYPE_BITS, types[t]),
+                         IS(2, protocols[p]));
+}
+
+static void allow_arguments(scmp_filter_ctx filter, const struct sandbox_rights *r) {
+    allow_sockets(filter, r->looks_up);
+    ALLOW_IF(filter, tgkill, IS(0, getpid()));
+    ALLOW_IF(filter, clone, BITS_ARE(0, CLONE_THREAD, CLONE_THREAD));
+    ALLOW_IF(filter, prlimit64, IS(0, 0), SCMP_A2(SCMP_CMP_EQ, 0)); /* getrlimit: no pid, and no new limit */
+    ALLOW_IF(filter, fcntl, BITS_ARE(1, ~FCNTL_HARMLESS, 0));
+    ALLOW_IF(filter, fcntl, IS(1, F_DUPFD_CLOEXEC));
+    if (r->writes[0]) {
+        ALLOW_IF(filter, fcntl, IS(1, F_GET_RW_HINT));
+        ALLOW_IF(filter, fcntl, IS(1, F_SET_RW_HINT));
+    }
+    ALLOW_IF(filter, prctl, IS(0, PR_SET_NAME));
+    ALLOW_IF(filter, seccomp, BITS_ARE(1, ~SECCOMP_FILTER_FLAG_TSYNC, 0));
+    if (seccomp_api_get() < API_WITH_THREADS) /* libseccomp then loads the second filter with prctl */
+        ALLOW_IF(filter, prctl, IS(0, PR_SET_SECCOMP));
+}
+
+/*
+ * libseccomp has no rule for "all other arguments of this call", so the two errors need two filters. The
+ * first refuses with EPERM. The second refuses with ENOSYS, and lets the checked calls pass. If both refuse
+ * a call, the kernel returns the error of the later one. Returns 0, or a negative errno.
+ */
+static int load_filters(const struct sandbox_rights *r) {
+    if (seccomp_api_get() > API_WITH_THREADS) /* higher levels add flags that allow_arguments refuses */
+        CHECK(seccomp_api_set(API_WITH_THREADS) == 0);
+    scmp_filter_ctx arguments = filter_open(SCMP_ACT_ERRNO(EPERM));
+    allow_calls(arguments, r);
+    allow_arguments(arguments, r);
+    int result = filter_load(arguments);
+    if (result != 0)
+        return result;
+
+    /* After ENOSYS, the C library tries an older call, such as clone for clone3. */
+    scmp_filter_ctx calls = filter_open(SCMP_ACT_ERRNO(ENOSYS));
+    allow_calls(calls, r);
+    ALLOW_ALL(calls, checked_calls);
+    if (!r->writes[0]) {
+        ADD_RULE(calls, SCMP_ACT_ERRNO(EPERM), openat, BITS_ARE(2, O_WRONLY, O_WRONLY));
+        ADD_RULE(calls, SCMP_ACT_ERRNO(EPERM), openat, BITS_ARE(2, O_RDWR, O_RDWR));
+    }
+    return filter_load(calls);
 }
 
 static bool filtered;
 
 static bool restrict_calls(const struct sandbox_rights *r) {
-    struct filter f = {.size = 0};
-    const uint32_t self = (uint32_t)getpid(), datagrams = r->looks_up ? SOCK_DGRAM : SOCK_STREAM;
-    const struct condition conditions[] = {
-        {__NR_socket, 0, ALL_BITS, {AF_INET, AF_INET6, AF_UNIX}},
-        {__NR_socket, 1, SOCKET_TYPE_BITS, {SOCK_STREAM, datagrams, datagrams}},
-        {__NR_socket, 2, ALL_BITS, {0, IPPROTO_TCP, r->looks_up ? IPPROTO_UDP : 0}},
-        {__NR_tgkill, 0, ALL_BITS, {self, self, self}},
-        {__NR_fcntl, 1, ~(uint32_t)FCNTL_HARMLESS, {0, 0, 0}},
-        {__NR_clone, 0, CLONE_THREAD, {CLONE_THREAD, CLONE_THREAD, CLONE_THREAD}},
-        /* Landlock does not cover shared memory, which /proc/self/fd opens again */
-        {__NR_openat, 2, r->writes[0] ? 0 : O_ACCMODE, {O_RDONLY, O_RDONLY, O_RDONLY}},
-        {__NR_seccomp, 1, ~(uint32_t)SECCOMP_FILTER_FLAG_TSYNC, {0, 0, 0}},
-        {__NR_prctl, 0, ALL_BITS, {PR_SET_NAME, PR_SET_NAME, PR_SET_NAME}}};
-    ADD(&f, LOAD(arch), IF_EQUAL(SANDBOX_ARCHITECTURE, 1, 0), REFUSE(ENOSYS));
-    add_getrlimit(&f);
-    add_command(&f, __NR_fcntl, F_DUPFD_CLOEXEC);
-    if (r->writes[0]) {
-        add_command(&f, __NR_ioctl, FS_IOC_GETFLAGS);
-        add_command(&f, __NR_ioctl, FS_IOC_SETFLAGS);
-        add_command(&f, __NR_fcntl, F_GET_RW_HINT);
-        add_command(&f, __NR_fcntl, F_SET_RW_HINT);
+    if (!has_lists) {
+        log_warn("the sandbox cannot restrict system calls on this architecture");
+        return false;
     }
-    /* The value is in the lower half of the argument, because the kernel ignores the rest of an int. */
-    for (const struct condition *c = conditions; c < conditions + sizeof conditions / sizeof *conditions; c++)
-        ADD(&f, LOAD(nr), IF_EQUAL(c->call, 0, 6), LOAD(args[c->argument]),
-            BPF_STMT(BPF_ALU | BPF_AND | BPF_K, c->bits), IF_EQUAL(c->values[0], 3, 0),
-            IF_EQUAL(c->values[1], 2, 0), IF_EQUAL(c->values[2], 1, 0), REFUSE(EPERM));
-    ADD(&f, LOAD(nr));
-    add_calls(&f, calls, sizeof calls / sizeof calls[0]);
-    if (opens_files(r))
-        add_calls(&f, file_calls, sizeof file_calls / sizeof file_calls[0]);
-    if (r->writes[0])
-        add_calls(&f, write_calls, sizeof write_calls / sizeof write_calls[0]);
-    if (r->looks_up)
-        ADD(&f, IF_EQUAL(__NR_sendmmsg, 0, 1), ALLOW);
-    ADD(&f, REFUSE(ENOSYS)); /* the C library then tries an older call, such as clone for clone3 */
-    const struct sock_fprog program = {f.size, f.steps};
-    filtered = prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, &program) == 0;
+    int result = load_filters(r);
+    filtered = result == 0;
     if (!filtered)
-        log_warn("the sandbox cannot restrict system calls: %s", strerror(errno));
+        log_warn("the sandbox cannot restrict system calls: %s", strerror(-result));
     return filtered;
 }
 
 void sandbox_forbid_listening(void) {
-    struct filter f = {.size = 0};
-    ADD(&f, LOAD(nr), IF_EQUAL(__NR_bind, 2, 0), IF_EQUAL(__NR_listen, 1, 0), IF_EQUAL(__NR_seccomp, 0, 1),
-        REFUSE(EPERM), ALLOW);
-    const struct sock_fprog program = {f.size, f.steps};
-    if (filtered && syscall(__NR_seccomp, SECCOMP_SET_MODE_FILTER, SECCOMP_FILTER_FLAG_TSYNC, &program) != 0)
+    static const int forbidden[] = {SCMP_SYS(bind), SCMP_SYS(listen), SCMP_SYS(seccomp)};
+    if (!filtered)
+        return;
+    scmp_filter_ctx filter = filter_open(SCMP_ACT_ALLOW);
+    add_calls(filter, SCMP_ACT_ERRNO(EPERM), forbidden, COUNT(forbidden));
+    int result = seccomp_attr_set(filter, SCMP_FLTATR_CTL_TSYNC, 1);
+    if (result == 0)
+        result = seccomp_load(filter);
+    seccomp_release(filter);
+    if (result != 0)
         log_warn("the sandbox cannot forbid further ports: %s; allow the system call seccomp, and restart",
-                 strerror(errno));
+                 strerror(-result));
 }
-#else
-void sandbox_forbid_listening(void) {
-}
-
-static bool restrict_calls(const struct sandbox_rights *rights) {
-    log_warn("the sandbox cannot restrict system calls on this architecture");
-    return false;
-}
-#endif
 
 /* ---- files ---- */
 

@@ -16,7 +16,7 @@ PAGE = (harness.ROOT / 'docs/library.md').read_text().split('## Install and buil
 HELLO = re.search(r'<!-- write hello.c -->\n```c\n(.*?)```', (harness.ROOT / 'README.md').read_text(), re.S)[1]
 EXAMPLES = sorted(path for path in (harness.ROOT / 'client/examples').iterdir() if path.name != 'meson.build')
 QUICKLY = '-Dwerror=true -Ddebug=false -Doptimization=0'
-OF_THE_SERVER = '*yaml*|*microhttpd*|*proton*|*rabbitmq*|*criterion*|*libuv*'
+OF_THE_SERVER = '*yaml*|*microhttpd*|*proton*|*rabbitmq*|*seccomp*|*criterion*|*libuv*'
 OF_THE_COMMAND_LINE = '*jansson*|*curses*|*pcre*'
 
 
