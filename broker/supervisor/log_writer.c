@@ -14,20 +14,24 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "base/check.h"
 #include "base/log.h"
 #include "base/now.h"
+#include "supervisor/sandbox.h"
 
 /* "DESCRIPTOR PID" of the pipe and its writer. Unlike the handover, a variable also outlasts a supervisor
  * that does not know it. */
-#define PASSED_ON   "_MAILROOMD_LOG"
-#define SIGNAL_END  SIGUSR1 /* the writer ends once the pipe is empty */
-#define END_WAIT_US (2 * USEC_S)
+#define PASSED_ON      "_MAILROOMD_LOG"
+#define SIGNAL_END     SIGUSR1  /* the writer ends once the pipe is empty */
+#define SIGNAL_CONFINE SIGRTMIN /* the writer enters the sandbox */
+#define END_WAIT_US    (2 * USEC_S)
 
 enum { PIPE_BYTES = 1 << 20, ORPHAN_S_MAX = 60, TEXT_BYTES = 32, DECIMAL = 10 };
 
 static int output = -1; /* the node's standard error; -1: the log is written directly */
 static int input = -1;  /* the reading end of the pipe */
 static pid_t writer;    /* 0: none */
+static bool confines;   /* each writer must enter the sandbox */
 
 /* ---- in the writer ---- */
 
@@ -48,6 +52,27 @@ static void on_orphaned(int number) {
     alarm(ORPHAN_S_MAX);
 }
 
+static int descriptor_of_signal(int number) {
+    sigset_t signals;
+    sigemptyset(&signals);
+    sigaddset(&signals, number);
+    return signalfd(-1, &signals, 0);
+}
+
+/* Takes the signal, and listens for no further one. */
+static void enter_sandbox(struct pollfd *order) {
+    struct signalfd_siginfo unused;
+    CHECK(read(order->fd, &unused, sizeof unused) == sizeof unused);
+    close(order->fd);
+    order->fd = -1;
+    /* The other processes warn if a part of the sandbox is missing. The writer may not know the log's format.
+     */
+    log_follow(NULL);
+    log_open("-", "log", (struct log_settings){.level = LOG_ERROR});
+    sandbox_enter(&(struct sandbox_rights){.sets_alarms = true});
+    sandbox_forbid_listening();
+}
+
 /* All signals are blocked at its start. */
 static _Noreturn void run_writer(void) {
     static char text[PIPE_BYTES]; /* holds the whole pipe, so that a read never cuts a line */
@@ -63,16 +88,21 @@ static _Noreturn void run_writer(void) {
     sigaddset(&signals, SIGUSR2);
     sigaddset(&signals, SIGALRM);
     sigprocmask(SIG_UNBLOCK, &signals, NULL);
-    sigemptyset(&signals);
-    sigaddset(&signals, SIGNAL_END);
-    struct pollfd polled[] = {{STDIN_FILENO, POLLIN}, {signalfd(-1, &signals, 0), POLLIN}};
+    struct pollfd polled[] = {{STDIN_FILENO, POLLIN},
+                              {descriptor_of_signal(SIGNAL_END), POLLIN},
+                              {descriptor_of_signal(SIGNAL_CONFINE), POLLIN}};
+    struct pollfd *confinement = &polled[2];
     for (;;) {
-        if (poll(polled, 2, -1) < 0)
+        if (poll(polled, sizeof polled / sizeof polled[0], -1) < 0)
             continue;
+        /* The lines come first. If the sandbox aborts each process, the log must still say so. */
         ssize_t size = read(STDIN_FILENO, text, sizeof text);
-        if (size <= 0)
+        if (size > 0)
+            write_lines(text, text + size);
+        if (confinement->revents)
+            enter_sandbox(confinement);
+        else if (size <= 0)
             _exit(0);
-        write_lines(text, text + size);
     }
 }
 
@@ -96,6 +126,14 @@ void log_writer_turn(void) {
         run_writer();
     sigprocmask(SIG_SETMASK, &before, NULL);
     writer = pid > 0 ? pid : 0;
+    if (writer && confines)
+        kill(writer, SIGNAL_CONFINE);
+}
+
+void log_writer_confine(void) {
+    confines = true;
+    if (writer_runs())
+        kill(writer, SIGNAL_CONFINE);
 }
 
 static void end_writer(usec_t patience) {

@@ -15,6 +15,9 @@
 /* takes_over: continue with the pipe of log_writer_pass_on, if there is one, and replace its writer. At its
  * exit, the process waits up to two seconds for the last lines to be written. */
 void log_writer_open(bool takes_over);
+/* The running writer and all later ones enter the sandbox. The first writer starts before the configuration
+ * is read, so it cannot know whether the sandbox is wanted. */
+void log_writer_confine(void);
 /* Once per turn: starts a writer if none runs. */
 void log_writer_turn(void);
 /* Before an exec: restores standard error. The writer goes on for the children that have the pipe. */

@@ -129,6 +129,7 @@ static int filter_load(scmp_filter_ctx filter) {
 
 static void allow_calls(scmp_filter_ctx filter, const struct sandbox_rights *r) {
     static const int lookup_calls[] = {SCMP_SYS(sendmmsg)};
+    static const int alarm_calls[] = {SCMP_SYS(alarm), SCMP_SYS(setitimer)};
     for (size_t i = 0; i < COUNT(frequent_calls); i++)
         CHECK(seccomp_syscall_priority(filter, frequent_calls[i], (uint8_t)(UINT8_MAX - i)) == 0);
     ALLOW_ALL(filter, frequent_calls);
@@ -145,6 +146,8 @@ static void allow_calls(scmp_filter_ctx filter, const struct sandbox_rights *r) 
     }
     if (r->looks_up)
         ALLOW_ALL(filter, lookup_calls);
+    if (r->sets_alarms)
+        ALLOW_ALL(filter, alarm_calls);
 }
 
 static void allow_sockets(scmp_filter_ctx filter, bool with_datagrams) {

@@ -25,6 +25,7 @@ struct sandbox_rights {
     const char *writes[SANDBOX_PATHS_MAX]; /* folders only */
     const char *listens_in;                /* a folder in which it may only create sockets */
     bool looks_up;                         /* resolves host names, which reads /etc and asks DNS servers */
+    bool sets_alarms;                      /* calls alarm */
 };
 
 /* For main, before the process starts a thread, because running threads would stay outside. Parts that

@@ -160,6 +160,27 @@ class Log(harness.Case):
         self.node.kill('gateway')
         until(lambda: 'died: signal 9' in self.node.log(), 'the obituary')
 
+    def test_each_writer_is_in_the_sandbox_unless_that_is_off(self):
+        def rights(pid):
+            return re.findall(r'^(?:CapEff|NoNewPrivs|Seccomp\w*):.*', Path(f'/proc/{pid}/status').read_text(), re.M)
+
+        def expect_new_writer_like(role, earlier_writers):
+            writer, = until(lambda: set(self.node.pids('log')) - set(earlier_writers), 'a new writer')
+            until(lambda: rights(writer) == rights(self.node.pids(role)[0]), f'the rights of the {role}')
+            return [writer]
+
+        self.cluster.start()
+        self.assertNotEqual(rights(self.node.pids('gateway')[0]), rights(self.node.process.pid))
+        writers = expect_new_writer_like('gateway', [])
+        self.node.kill('log')
+        writers = expect_new_writer_like('gateway', writers)
+        order(self.node, '--reload')
+        writers = expect_new_writer_like('gateway', writers)
+        self.node.configure({'sandbox': False})
+        order(self.node, '--reload')
+        until(lambda: 'all processes run' in self.node.log(), 'a line through the last writer')
+        expect_new_writer_like('supervisor', writers)
+
     def test_a_reload_leaves_one_writer_and_the_same_descriptors(self):
         network.require()
         self.cluster.start()

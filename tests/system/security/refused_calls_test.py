@@ -5,6 +5,7 @@ import os
 import re
 import select
 import shutil
+import signal
 import socket
 
 import harness
@@ -27,9 +28,12 @@ EXPECTED = [
 
 
 class RefusedCalls(harness.Case):
-    def traced(self, tls):
+    def require_strace(self):
         if not shutil.which('strace') or harness.run(['strace', 'true'], check=False).returncode:
             self.skipTest('strace is not installed, or not permitted')
+
+    def traced(self, tls):
+        self.require_strace()
         if os.geteuid():
             self.skipTest('only root can see the paths in the calls of a sandboxed process')
         config = {'limits': {'segment': '2MiB'}, 'scrub': {'rate': '64MiB', 'rest': '1s'}, 'shards': 2,
@@ -63,6 +67,7 @@ class RefusedCalls(harness.Case):
         for role in ROLES:
             until(lambda: node.metric('mailroom_sandboxed', role=role) is not None, role)
         self.work(node)
+        node.signal(signal.SIGUSR2, 'log')  # as after the supervisor's death: the writer sets the time of its own end
         for node in self.cluster.nodes:
             node.stop()
         refused = REFUSAL.findall('\n'.join(trace.read_text() for trace in self.cluster.folder.glob('*/trace.*')))
@@ -75,6 +80,16 @@ class RefusedCalls(harness.Case):
 
     def test_with_tls(self):
         self.expect_no_refusal(tls=True)
+
+    def test_a_unit_that_forbids_the_call_seccomp_loses_only_the_ban_on_further_ports(self):
+        self.require_strace()
+        node = self.start(1, start=False)['n1']
+        node.prefix = ['strace', '-D', '-f', '--trace=seccomp', '--inject=seccomp:error=EPERM', '-o', os.devnull]
+        node.cluster.start()
+        for role in ROLES:
+            until(lambda: node.metric('mailroom_sandboxed', role=role) == 1, role)
+        self.assertIn('gateway warn the sandbox cannot forbid further ports', node.log())
+        self.assertNotIn('cannot restrict', node.log())
 
     def test_the_admin_port_follows_the_limit_of_descriptors(self):
         node = self.start(1, start=False)['n1']
