@@ -190,6 +190,8 @@ static int load_filters(const struct sandbox_rights *r) {
     scmp_filter_ctx arguments = filter_open(SCMP_ACT_ERRNO(EPERM));
     allow_calls(arguments, r);
     allow_arguments(arguments, r);
+    /* Threads must start even if the kernel has no room for the second filter. */
+    CHECK(seccomp_rule_add(arguments, SCMP_ACT_ERRNO(ENOSYS), SCMP_SYS(clone3), 0) == 0);
     int result = filter_load(arguments);
     if (result != 0)
         return result;
