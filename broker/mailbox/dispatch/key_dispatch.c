@@ -7,7 +7,7 @@
 enum {
     FREE_KEY_SEARCH_MAX = 256, /* keys that keys_next_free looks at */
     PASSED_MAX = 1024,         /* runnable keys that one dispatch passes over */
-    OUTDATED_KEY_STEPS = 7,    /* more than for another key, because its line may have to be freed */
+    OUTDATED_KEY_STEPS = 7,    /* more than for another key, because its queue may have to be freed */
     SHARED_RUN_MAX = 256,      /* messages in one delivery while other consumers have credit .. */
     SHARED_RUN_PART = 32       /* .. and at most this part of a consumer's share */
 };
@@ -89,7 +89,7 @@ static void extend_run(struct consumer *c, struct key *k, const struct stored_ba
     struct queue *q = c->queue;
     struct range most = *r;
     struct returned history;
-    most.end = MIN(MIN(r->first + run_length_max(c), batch_end(b)), q->keys.looked);
+    most.end = MIN(MIN(r->first + run_length_max(c), batch_end(b)), q->keys.scanned);
     if (most.end == r->end)
         return;
     most.end = MIN(most.end, ranges_at(&q->messages, r->first)->end);
@@ -140,7 +140,7 @@ static enum wait_cause dispatch_key(struct queue *q, struct key *k) {
 }
 
 /* Why messages wait if no key in the heap has given a reason. */
-static enum wait_cause wait_of_lines(const struct queue *q) {
+static enum wait_cause wait_of_keys(const struct queue *q) {
     if (!q->counts[MESSAGE_READY])
         return WAIT_NOTHING;
     if (keys_have_work(q))
@@ -179,5 +179,5 @@ enum wait_cause keys_dispatch(struct queue *q) {
     while (passed_count)
         key_update(q, passed[--passed_count]);
     keys_ask_owners(q);
-    return reason == WAIT_NOTHING ? wait_of_lines(q) : reason;
+    return reason == WAIT_NOTHING ? wait_of_keys(q) : reason;
 }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* The line of a key: ascending offsets, packed as gaps. It grows at its end, and shrinks at its head. */
+/* A key's queue: ascending offsets, packed as gaps. It grows at its end, and shrinks at its head. */
 #ifndef MAILROOM_MAILBOX_KEY_QUEUE_H
 #define MAILROOM_MAILBOX_KEY_QUEUE_H
 
@@ -8,7 +8,7 @@
 
 /* In `bytes`, a run is the varint 2 * gap for one offset, or 2 * gap + 1 and then its length. */
 struct key_queue {
-    uint64_t first, end; /* the first run, which is not in `bytes`; equal: the line is empty */
+    uint64_t first, end; /* the first run, which is not in `bytes`; equal: there is none */
     uint64_t last;       /* the end of the last run */
     uint8_t *bytes;
     uint32_t head, size, capacity;

@@ -11,7 +11,7 @@
 enum { TURN_OF_KEY, TURN_OF_OWNER }; /* heap_node.kind in keys.runnable */
 
 struct key_extra {           /* what only some keys need */
-    struct ranges returned;  /* they wait again, after they had left the line */
+    struct ranges returned;  /* they wait again, after they had left the key's queue */
     struct key *prev, *next; /* with a limit: in keys.stalled. Otherwise: the keys of the owner */
     int64_t stalled_since;   /* log time; 0: it is not stalled */
     /* Only with dispatch by key: */
@@ -21,21 +21,21 @@ struct key_extra {           /* what only some keys need */
     bool contested;          /* two consumers hold messages: no more until these are settled or returned */
 };
 
-struct key {               /* it has messages that wait or are under way */
-    uint32_t hash;         /* 0: the messages without a key */
-    uint32_t version;      /* below keys.version: the key is outdated */
-    uint32_t delivered;    /* DELIVERED or ACKING */
-    uint32_t returning;    /* REQUEUEING or DELAYED */
-    uint32_t delayed;      /* DELAYED */
-    uint32_t in_run;       /* its messages in the delivery that is being prepared */
-    uint64_t waiting;      /* READY, and below keys.looked */
-    uint64_t runnable;     /* so many of these could be delivered now */
-    struct key_queue line; /* the waiting messages, except extra->returned */
-    int64_t round;         /* of its next turn */
-    struct heap_node turn; /* while it is runnable: by round, then by its first message */
-    struct heap_node rank; /* in keys.longest */
-    uint64_t latest;       /* offset of the message that was last delivered or returned; UINT64_MAX: none */
-    size_t bytes;          /* its part of keys.bytes */
+struct key {                /* it has messages that wait or are under way */
+    uint32_t hash;          /* 0: the messages without a key */
+    uint32_t version;       /* below keys.version: the key is outdated */
+    uint32_t delivered;     /* DELIVERED or ACKING */
+    uint32_t returning;     /* REQUEUEING or DELAYED */
+    uint32_t delayed;       /* DELAYED */
+    uint32_t in_run;        /* its messages in the delivery that is being prepared */
+    uint64_t waiting;       /* READY, and below keys.scanned */
+    uint64_t runnable;      /* so many of these could be delivered now */
+    struct key_queue queue; /* the waiting messages, except extra->returned */
+    int64_t round;          /* of its next turn */
+    struct heap_node turn;  /* while it is runnable: by round, then by its first message */
+    struct heap_node rank;  /* in keys.longest */
+    uint64_t latest;        /* offset of the message that was last delivered or returned; UINT64_MAX: none */
+    size_t bytes;           /* its part of keys.bytes */
     struct key_extra *extra;
 };
 
@@ -44,7 +44,7 @@ struct key_slot {
     struct key *key; /* NULL: free */
 };
 
-struct key_table { /* open addressing, so that the look can fetch ahead */
+struct key_table { /* open addressing, so that the scan can fetch ahead */
     struct key_slot *slots;
     size_t count, capacity; /* capacity: 0, or a power of two */
 };
@@ -54,7 +54,7 @@ struct keys {
     uint32_t limit;   /* of a key's messages under way; 0: none */
     bool takes_turns; /* otherwise, the oldest message is first */
     int64_t round;
-    uint64_t looked;      /* every READY message below this offset waits at its key */
+    uint64_t scanned;     /* every READY message below this offset waits at its key */
     struct heap runnable; /* keys without an owner, and eligible owners of runnable keys */
     struct heap longest;  /* keys by about their number of waiting messages */
     struct key *stalled;  /* in the order in which they stalled */
@@ -63,12 +63,12 @@ struct keys {
     size_t bytes;
     /* the sweep */
     uint32_t version;
-    uint32_t lines_from; /* the lines of keys with a lower version are void */
-    size_t outdated;     /* keys */
-    size_t sweep_at;     /* a slot */
+    uint32_t queues_from; /* the queues of the keys with a lower version are void */
+    size_t outdated;      /* keys */
+    size_t sweep_at;      /* a slot */
     /* what is left of the work that the turn at this time may do */
     usec_t turn_at;
-    uint64_t looks_left, removals_left;
+    uint64_t scans_left, removals_left;
 };
 
 enum { KEY_PREFETCH_MAX = 64 };

@@ -25,7 +25,7 @@ static uint64_t take_varint(struct key_queue *l) {
     }
 }
 
-/* Gives back the bytes before the head, and leaves room to grow by half. The room differs between lines, so
+/* Gives back the bytes before the head, and leaves room to grow by half. The room differs between keys, so
  * that those which grow at one pace are not all copied in one turn. */
 static void repack(struct key_queue *l) {
     uint32_t used = l->size - l->head;

@@ -2,20 +2,20 @@
 /*
  * The work on keys that grows with the backlog, a part in each turn.
  *
- * The look adds READY messages to their lines. The sweep visits every key after a change that concerns them
- * all: a new limit, a new order, or void lines. Such a change only raises keys.version, and whoever meets an
- * outdated key before the sweep does brings it up to date.
+ * The scan adds READY messages to their keys' queues. The sweep visits every key after a change that concerns
+ * them all: a new limit, a new order, or the end of their queues. Such a change only raises keys.version, and
+ * whoever meets an outdated key before the sweep does brings it up to date.
  */
 #include "base/minmax.h"
 #include "mailbox/queue/keys.h"
 
 enum {
-    RUNNABLE_KEYS_MAX = 131072, /* then the look pauses, because another key could not run soon */
-    LOOKS_MAX = 8192,           /* runs of one key, in a turn and for all queues, beside the new messages */
+    RUNNABLE_KEYS_MAX = 131072, /* then the scan pauses, because another key could not run soon */
+    SCANS_MAX = 8192,           /* runs of one key, in a turn and for all queues, beside the new messages */
     REMOVALS_MAX = 16384,       /* messages, the same; more than expiry removes in a turn */
     REMOVALS_MIN = 1024,        /* for each queue */
-    SWEEP_COST = 4,             /* looks for each key */
-    NEW_KEY_COST = 4,           /* looks for a key that the look of a backlog adds */
+    SWEEP_COST = 4,             /* scan steps for each key */
+    NEW_KEY_COST = 4,           /* scan steps for a key that the scan of a backlog adds */
     HOLES_MIN = 16384,          /* fewer are never worth the turns */
     HOLES_PART = 8              /* nor are those that take less of the partition's memory */
 };
@@ -25,7 +25,7 @@ static void begin_turn(struct queue *q) {
     if (q->keys.turn_at == d->now)
         return;
     q->keys.turn_at = d->now;
-    q->keys.looks_left = 1 + LOOKS_MAX / d->queues_count;
+    q->keys.scans_left = 1 + SCANS_MAX / d->queues_count;
     q->keys.removals_left = MAX(REMOVALS_MAX / d->queues_count, REMOVALS_MIN);
 }
 
@@ -64,19 +64,20 @@ void keys_review(struct queue *q) {
     outdate_all(q);
 }
 
-void keys_void_lines(struct queue *q) {
+void keys_void_queues(struct queue *q) {
     outdate_all(q);
-    q->keys.lines_from = q->keys.version;
-    q->keys.looked = 0;
+    q->keys.queues_from = q->keys.version;
+    q->keys.scanned = 0;
 }
 
 void keys_expect(struct queue *q, uint64_t stored) {
     begin_turn(q);
-    q->keys.looks_left += stored;
+    q->keys.scans_left += stored;
     q->keys.removals_left += stored;
 }
 
-/* Messages that make room for a publish cost no more than that publish, so they never void the lines. */
+/* Messages that make room for a publish cost no more than that publish, so they never void the keys' queues.
+ */
 void keys_prepare_removal(struct queue *q, uint64_t count) {
     struct keys *keys = &q->keys;
     begin_turn(q);
@@ -84,8 +85,8 @@ void keys_prepare_removal(struct queue *q, uint64_t count) {
         keys->removals_left -= MIN(count, keys->removals_left);
         return;
     }
-    keys_void_lines(q);
-    keys->looks_left = 0; /* the removal has also visited each of its retries */
+    keys_void_queues(q);
+    keys->scans_left = 0; /* the removal has also visited each of its retries */
 }
 
 /* ---- the work of a turn ---- */
@@ -96,23 +97,23 @@ static void sweep_slot(struct queue *q) {
     struct key *k = keys->table.slots[keys->sweep_at % keys->table.capacity].key;
     if (k && key_is_outdated(q, k)) {
         key_update(q, k);
-        keys->looks_left -= MIN(keys->looks_left, SWEEP_COST);
+        keys->scans_left -= MIN(keys->scans_left, SWEEP_COST);
     } else {
         keys->sweep_at++;
-        keys->looks_left--;
+        keys->scans_left--;
     }
 }
 
-static void look_at_batch(struct queue *q) {
+static void scan_batch(struct queue *q) {
     struct keys *keys = &q->keys;
-    const struct range *r = ranges_find(&q->messages, keys->looked, MESSAGE_READY);
-    keys->looked = MAX(r->first, keys->looked);
-    const struct stored_batch *b = batches_of(&q->dispatcher->ledger->batches, keys->looked);
-    for (uint64_t end = MIN(r->end, batch_end(b)); keys->looked < end && keys->looks_left;) {
+    const struct range *r = ranges_find(&q->messages, keys->scanned, MESSAGE_READY);
+    keys->scanned = MAX(r->first, keys->scanned);
+    const struct stored_batch *b = batches_of(&q->dispatcher->ledger->batches, keys->scanned);
+    for (uint64_t end = MIN(r->end, batch_end(b)); keys->scanned < end && keys->scans_left;) {
         size_t known = keys->table.count;
-        keys_line_up(q, b, end);
+        keys_enqueue(q, b, end);
         bool is_costly = keys->table.count > known && !q->dispatcher->new_batch;
-        keys->looks_left -= MIN(keys->looks_left, is_costly ? NEW_KEY_COST : 1u);
+        keys->scans_left -= MIN(keys->scans_left, is_costly ? NEW_KEY_COST : 1u);
     }
 }
 
@@ -131,11 +132,11 @@ bool keys_have_work(const struct queue *q) {
 void keys_work(struct queue *q) {
     keys_review(q);
     begin_turn(q);
-    while (q->keys.looks_left && keys_have_work(q)) {
+    while (q->keys.scans_left && keys_have_work(q)) {
         if (q->keys.outdated)
             sweep_slot(q);
         else
-            look_at_batch(q);
+            scan_batch(q);
         q->dirty = true;
     }
 }

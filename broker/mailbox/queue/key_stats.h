@@ -5,7 +5,7 @@
 
 #include <stdint.h>
 
-struct key_line_stats {
+struct key_queue_stats {
     uint64_t offset;       /* of a waiting message: usually the last */
     uint64_t waiting;      /* 0: there is no such key */
     uint32_t under_way;    /* messages that are delivered, or wait for a retry */

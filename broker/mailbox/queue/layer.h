@@ -55,7 +55,7 @@ struct mailbox_effect *credit_return(struct consumer *c);
 /* ---- key_queue.c ---- */
 void key_queue_push(struct key_queue *l, uint64_t first, uint64_t end); /* first: at least l->last */
 void key_queue_drop_below(struct key_queue *l, uint64_t offset);
-void key_queue_free(struct key_queue *l); /* afterwards, the line is empty and usable */
+void key_queue_free(struct key_queue *l); /* afterwards, the key's queue is empty and usable */
 
 /* ---- key_table.c ---- */
 /* key_table.c */

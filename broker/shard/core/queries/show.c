@@ -102,7 +102,7 @@ static Mr__StreamTraffic *show_traffic(const struct mailbox *m) {
     return out;
 }
 
-static Mr__KeyLine *show_key(const struct hosted_partition *h, const struct key_line_stats *key) {
+static Mr__KeyLine *show_key(const struct hosted_partition *h, const struct key_queue_stats *key) {
     Mr__KeyLine *out = xmalloc(sizeof *out);
     mr__key_line__init(out);
     out->partition = h->number;
