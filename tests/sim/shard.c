@@ -164,8 +164,10 @@ void shard_configure(struct process *p) {
     s->append_entries = p->sim->swarm.append_entries;
     if (p->sim->lasting)
         budget_set(&s->budget, SIM_LASTING_MEMORY_BYTES, 1);
-    if (p->sim->swarm.reads_cold)
+    if (p->sim->swarm.reads_cold) {
         s->budget.cache_limit = 0;
+        s->leader_caches.fixed_room_bytes = 1; /* so that cancels search, and the scan of keys pauses */
+    }
     if (is_stepped()) /* so that batches merge */
         s->budget.ample_bytes = 0;
     partition_host = &shard_partition_host;

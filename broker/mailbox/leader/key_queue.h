@@ -6,6 +6,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+enum { KEY_QUEUE_SMALL_BYTES = 128 }; /* a capacity that a key gets even if memory is short */
+
 /* In `bytes`, a run is the varint 2 * gap for one offset, or 2 * gap + 1 and then its length. */
 struct key_queue {
     uint64_t first, end; /* the first run, which is not in `bytes`; equal: there is none */

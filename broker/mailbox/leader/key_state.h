@@ -14,6 +14,9 @@ struct key_extra {           /* what only some keys need */
     struct ranges returned;  /* they wait again, after they had left the key's queue */
     struct key *prev, *next; /* with a limit: in keys.stalled. Otherwise: the keys of the owner */
     int64_t stalled_since;   /* log time; 0: it is not stalled */
+    uint64_t unlisted;       /* waiting messages that are only counted, because memory was short */
+    uint64_t cut_at;         /* while there are such: they are those from this offset on */
+    bool is_starved;         /* it may run, but all its waiting messages are unlisted */
     /* Only with dispatch by key: */
     struct ranges returning; /* REQUEUEING or DELAYED */
     struct consumer *owner;  /* gets all messages of the key while some are under way */
@@ -30,12 +33,12 @@ struct key {                /* it has messages that wait or are under way */
     uint32_t in_run;        /* its messages in the delivery that is being prepared */
     uint64_t waiting;       /* READY, and below keys.scanned */
     uint64_t runnable;      /* so many of these could be delivered now */
-    struct key_queue queue; /* the waiting messages, except extra->returned */
+    struct key_queue queue; /* the waiting messages, except extra->returned and the unlisted ones */
     int64_t round;          /* of its next turn */
     struct heap_node turn;  /* while it is runnable: by round, then by its first message */
     struct heap_node rank;  /* in keys.longest */
     uint64_t latest;        /* offset of the message that was last delivered or returned; UINT64_MAX: none */
-    size_t bytes;           /* its part of keys.bytes */
+    uint32_t bytes, held_bytes; /* its parts of the sums with these names */
     struct key_extra *extra;
 };
 
@@ -59,8 +62,13 @@ struct keys {
     struct heap longest;  /* keys by about their number of waiting messages */
     struct key *stalled;  /* in the order in which they stalled */
     /* sums over the keys */
-    uint64_t waiting, runnable_messages, stalled_count;
+    uint64_t waiting, runnable_messages, stalled_count, unlisted, starved_count;
     size_t bytes;
+    size_t held_bytes; /* the part that keys under way need. The rest is the cache */
+    /* the cache */
+    size_t fill_bytes; /* the scan fills it up to this size; SIZE_MAX: there is no limit */
+    usec_t rescan_at;  /* starved keys wait until then */
+    struct heap_node timer;
     /* the sweep */
     uint32_t version;
     uint32_t queues_from; /* the queues of the keys with a lower version are void */
@@ -71,6 +79,10 @@ struct keys {
     uint64_t scans_left, removals_left;
 };
 
-enum { KEY_PREFETCH_MAX = 64 };
+enum {
+    KEY_PREFETCH_MAX = 64,
+    /* A key pays in advance for the doubling of the table, and for its places in two heaps. */
+    KEY_SLOTS_BYTES = 4 * sizeof(struct key_slot) + 2 * sizeof(struct heap_node *)
+};
 
 #endif

@@ -42,14 +42,17 @@ void scheduler_lose(struct dispatcher *d, uint64_t index);
 bool scheduler_has(struct dispatcher *d, uint64_t index, struct due due);
 /* Adds the number to a REMOVE entry, which must be proposed in this call. False: it is cancelled already. */
 bool scheduler_cancel(struct dispatcher *d, uint64_t number, struct encoder *entry);
-struct schedule_index *scheduler_index(struct dispatcher *d); /* NULL: it is being built */
+struct schedule_index;
+/* ERR_BUSY: the index is being built. ERR_NO_MEMORY: it does not fit. */
+enum err scheduler_index(struct dispatcher *d, struct schedule_index **out);
 void scheduler_wall_changed(struct dispatcher *d);
 bool scheduler_behind(const struct dispatcher *d); /* publishers have to wait for merging */
 int64_t scheduler_next(const struct dispatcher *d);
 int64_t
 scheduler_last(const struct dispatcher *d); /* log time when all are due, also those in flight; 0: none */
 size_t scheduler_reading_bytes(const struct dispatcher *d);
-size_t scheduler_memory(const struct dispatcher *d);
+size_t scheduler_memory(const struct dispatcher *d); /* without the caches */
+struct cache_use scheduler_caches(const struct dispatcher *d);
 void scheduler_free(struct dispatcher *d);
 void propose_empty_batch(struct dispatcher *d); /* its stamp expires ids */
 

@@ -7,7 +7,9 @@
 #include "base/xalloc.h"
 #include "mailbox/queue/layer.h"
 
-enum { RUN_BYTES_MAX = 20, SPREAD_BYTES = 31 };
+enum { RUN_BYTES_MAX = 20, SPREAD_BYTES = 31, SMALL_USED_BYTES = 36 };
+_Static_assert(SMALL_USED_BYTES * 3 / 2 + 2 * RUN_BYTES_MAX + SPREAD_BYTES <= KEY_QUEUE_SMALL_BYTES,
+               "see repack");
 
 static void put_varint(struct key_queue *l, uint64_t value) {
     for (; value >= 128; value >>= 7)
@@ -35,6 +37,11 @@ static void repack(struct key_queue *l) {
     l->size = used;
     l->capacity = used + used / 2 + 2 * RUN_BYTES_MAX + (uint32_t)(l->first % SPREAD_BYTES);
     l->bytes = xrealloc(l->bytes, l->capacity);
+}
+
+bool key_queue_grows_large(const struct key_queue *l, uint64_t first) {
+    bool is_full = l->size + RUN_BYTES_MAX > l->capacity;
+    return is_full && l->end != first && l->size - l->head > SMALL_USED_BYTES;
 }
 
 void key_queue_push(struct key_queue *l, uint64_t first, uint64_t end) {

@@ -54,6 +54,8 @@ struct mailbox_effect *credit_return(struct consumer *c);
 
 /* ---- key_queue.c ---- */
 void key_queue_push(struct key_queue *l, uint64_t first, uint64_t end); /* first: at least l->last */
+/* Whether that push may take more memory, and beyond KEY_QUEUE_SMALL_BYTES. */
+bool key_queue_grows_large(const struct key_queue *l, uint64_t first);
 void key_queue_drop_below(struct key_queue *l, uint64_t offset);
 void key_queue_free(struct key_queue *l); /* afterwards, the key's queue is empty and usable */
 

@@ -42,12 +42,14 @@ struct removal {
     struct batch_string id; /* not empty: the dedup window is to forget it */
     bool dry_run;
     uint64_t moving; /* the matches for which mailbox_is_moving holds, also those that are removed already */
+    bool cancels;    /* in place of mailbox_cancel */
 };
 /* The result holds once all proposals so far are committed. ERR_BUSY: it is not known yet what consumers
  * hold. */
 enum err mailbox_remove(struct mailbox *m, const struct removal *in, struct removed *out, usec_t now,
                         struct mailbox_effects *fx);
-/* The same for the scheduled messages with this id. ERR_BUSY: the index of their ids is not ready. */
+/* The same for the scheduled messages with this id. ERR_BUSY: the index of their ids is not ready.
+ * ERR_NO_MEMORY: that index does not fit, so the host has to search. */
 enum err mailbox_cancel(struct mailbox *m, struct batch_string id, struct removed *out, usec_t now,
                         struct mailbox_effects *fx);
 

@@ -20,3 +20,8 @@ test('shard_read_cache', executable('shard_read_cache_test', 'read_cache_test.c'
 test('shard_slow_entry', executable('shard_slow_entry_test', 'slow_entry_test.c',
   meson.project_source_root() / 'broker/shard/slow_entry.c',
   include_directories: root, dependencies: [base, dep_criterion]), suite: 'unit', timeout: 60)
+test('shard_leader_caches', executable('shard_leader_caches_test', 'leader_caches_test.c',
+  meson.project_source_root() / 'broker/shard/core/limits/leader_caches.c',
+  meson.project_source_root() / 'broker/mailbox/leader/caches.c',
+  include_directories: root, dependencies: [shard_core.partial_dependency(includes: true, compile_args: true, sources: true), wire, dep_criterion]),
+  suite: 'unit', timeout: 60)

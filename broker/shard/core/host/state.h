@@ -19,6 +19,7 @@
 #include "shard/core/limits/budget.h"
 #include "shard/core/limits/full_nodes.h"
 #include "shard/core/limits/intake.h"
+#include "shard/core/limits/leader_caches.h"
 #include "shard/core/limits/progress.h"
 #include "shard/core/limits/read_cache.h"
 #include "shard/core/limits/shares.h"
@@ -210,6 +211,7 @@ struct hosted_partition {
     struct partition_work work;
     struct partition_change change;
     struct partition_memory memory;
+    struct cache_claim cache_claim;
     struct vhost_account *account; /* that includes `memory`; may be NULL */
     struct partition_progress progress;
     size_t held_bytes; /* its part of shard_backups.held_bytes */
@@ -259,6 +261,7 @@ struct shard {
     struct shard_leases leases;
     struct sweep sweep;
     struct budget budget;
+    struct leader_caches leader_caches;
     struct shares shares;
     struct own_reads own_reads;
     struct shard_replay replay;

@@ -2,6 +2,7 @@
 #include "shard/core/limits/budget.h"
 
 #include "base/minmax.h"
+#include "mailbox/leader/caches.h"
 #include "mailbox/retention/aside.h"
 #include "shard/core/limits/layer.h"
 #include "testing/mutation.h"
@@ -74,6 +75,7 @@ void budget_count(struct hosted_partition *h) {
         now.uncommitted_bytes = replica_uncommitted_bytes(r);
         now.cache_bytes = replica_cache_bytes(r) - now.uncommitted_bytes;
         now.other_bytes = mailbox_consumer_memory(h->partition->mailbox) + replica_transfer_bytes(r);
+        now.other_bytes += mailbox_caches(h->partition->mailbox).bytes;
     }
     b->other_bytes = b->other_bytes - h->memory.other_bytes + now.other_bytes;
     b->backlog_bytes = b->backlog_bytes - h->memory.backlog_bytes + now.backlog_bytes;
@@ -84,6 +86,7 @@ void budget_count(struct hosted_partition *h) {
     b->large_states -= h->memory.state_percent >= BOUND_NEAR_PERCENT;
     shares_count(h, &now);
     h->memory = now;
+    leader_caches_claim(h);
 }
 
 static void give_up_cache(struct hosted_partition *h) {

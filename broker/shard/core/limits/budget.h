@@ -10,7 +10,8 @@
  *
  * The shards of a node share the first two, so that one partition can use all of them: each reports its use
  * to the others. A shard reports a full backlog or disk to all shards, and the majority decides: see
- * full_nodes.h. A virtual host with limits gets only a part of the backlog: see shares.h.
+ * full_nodes.h. A virtual host with limits gets only a part of the backlog: see shares.h. Leaders borrow what
+ * the backlog does not use: see leader_caches.h.
  */
 #ifndef MAILROOM_SHARD_BUDGET_H
 #define MAILROOM_SHARD_BUDGET_H
@@ -46,7 +47,8 @@ struct resources {
 
 /* A partition's part of the sums in struct budget. */
 struct partition_memory {
-    size_t other_bytes; /* consumers and transfers, which are counted but have no part of their own */
+    size_t other_bytes; /* consumers, transfers and a leader's caches, which are counted but have no part of
+                           their own */
     size_t backlog_bytes, uncommitted_bytes, cache_bytes;
     size_t history_bytes;   /* backlog_bytes if mailbox_is_history */
     uint64_t id_bytes;      /* part of backlog_bytes */

@@ -137,15 +137,17 @@ size_t read_cache_bytes(const struct shard *s) {
 }
 
 /* With many shards, an equal share is too small for the pages of one busy partition. So a shard borrows its
- * share of the memory that the backlog leaves, up to the cache of a whole node. */
-static size_t room_of(const struct budget *b) {
-    uint64_t unused = b->backlog_limit - MIN(budget_node_backlog(b), b->backlog_limit);
-    return MAX(b->cache_limit, MIN(unused / b->shards, b->cache_limit * b->shards));
+ * share of the memory that the backlog and the leaders' caches leave, up to the cache of a whole node. */
+static size_t room_of(const struct shard *s) {
+    const struct budget *b = &s->budget;
+    uint64_t share = saturating_sub(b->backlog_limit, budget_node_backlog(b)) / b->shards;
+    uint64_t unused = saturating_sub(share, s->leader_caches.granted_bytes);
+    return MAX(b->cache_limit, MIN(unused, b->cache_limit * b->shards));
 }
 
 /* The limit is shared with the batches of readers. Those may take half of it. */
 static size_t limit_of(const struct shard *s) {
-    size_t most = s->budget.limit ? room_of(&s->budget) : SHARD_READS_BYTES_DEFAULT;
+    size_t most = s->budget.limit ? room_of(s) : SHARD_READS_BYTES_DEFAULT;
     return most - MIN(s->replay.in_use.bytes + s->replay.passed.bytes, most / 2);
 }
 

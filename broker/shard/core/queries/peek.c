@@ -15,6 +15,7 @@
 #include <utlist.h>
 
 #include "base/body.h"
+#include "base/minmax.h"
 #include "base/search.h"
 #include "base/xalloc.h"
 #include "proto/batch_body.h"
@@ -34,7 +35,7 @@ enum {
     PEEK_PART_BYTES = 64          /* counted for each message, header and name */
 };
 
-enum { AHEAD_RUNS = 256, AHEAD_BYTES = 256 << 10, SMALL_BATCH_BYTES = 16 << 10 };
+enum { AHEAD_RUNS = 256, AHEAD_BYTES = 256 << 10, AHEAD_BYTES_MIN = 32 << 10, SMALL_BATCH_BYTES = 16 << 10 };
 
 struct found {
     Mr__PeekedMessage message; /* first */
@@ -338,6 +339,8 @@ static void on_read(struct rlog_read *job, usec_t now) {
 
 void peek_read(struct hosted_partition *h, struct peek *p, const uint64_t *indexes, size_t count,
                size_t bytes_max) {
+    uint64_t share = leader_caches_free_bytes(h->shard) / PEEKS_MAX;
+    bytes_max = MIN(bytes_max, MAX(share, AHEAD_BYTES_MIN));
     p->batch.partition = h->id;
     p->batch.index = UINT64_MAX; /* no single batch */
     DL_APPEND(h->shard->wanted, &p->batch);

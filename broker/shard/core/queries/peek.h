@@ -31,7 +31,8 @@ void peek_begin(struct shard_link *l, struct hosted_partition *h, struct peek *p
 bool peek_is_full(const struct peek *p);
 /* Appends a message that a search has found, with its states. */
 void peek_append(struct peek *p, const struct mailbox *box, const struct batch_message *m, struct due at);
-/* Reads these batches in one job, as rlog_read_list. Then the peek or the search goes on. */
+/* Reads these batches in one job, as rlog_read_list, but fewer if memory is short. Then the peek or the
+ * search goes on. */
 void peek_read(struct hosted_partition *h, struct peek *p, const uint64_t *indexes, size_t count,
                size_t bytes_max);
 /* The run's batch, from memory or from such a job (may be NULL). *at: the place of the previous batch in the

@@ -71,13 +71,16 @@ void on_purge(struct shard_link *l, struct hosted_partition *h, const void *mess
         code = ERR_UNAVAILABLE;
     if (code == ERR_OK)
         mailbox_use_level(h->partition->mailbox, l->shard->cluster_level);
-    if (code == ERR_OK && m->remove) {
-        search_begin(l, h, peek_new(l, m->request, m->partition), m->remove, m);
-        return;
-    }
-    if (code == ERR_OK)
+    const Mr__MailboxSearch *what = m->cancel ? m->cancel : m->remove;
+    bool searches = code == ERR_OK && (m->cancel ? m->cancel->from != NULL : what != NULL);
+    if (code == ERR_OK && !searches) {
         code = carry_out(h, m, &purge);
-    purges_finish(l, h, purge, code);
+        searches = m->cancel && code == ERR_NO_MEMORY;
+    }
+    if (searches)
+        search_begin(l, h, peek_new(l, m->request, m->partition), what, m);
+    else
+        purges_finish(l, h, purge, code);
 }
 
 void purges_reply(struct shard_link *l) {

@@ -26,6 +26,7 @@ enum {
 struct search {
     Mr__MailboxSearch *what;
     bool removes;
+    bool cancels;   /* the removal stands in for the index of scheduled ids, and finds the same messages */
     usec_t expires; /* a removal must not begin later */
     Mr__SearchPlace at;
     bool has_ended;
@@ -51,13 +52,14 @@ static bool equals(struct batch_string has, ProtobufCBinaryData wanted) {
     return has.size == wanted.len && memcmp(has.data, wanted.data, wanted.len) == 0;
 }
 
-static bool is_match(const Mr__MailboxSearch *what, const struct batch_message *m) {
+static bool is_match(const struct search *s, const struct batch_message *m) {
+    const Mr__MailboxSearch *what = s->what;
     struct batch_attributes a;
     if (what->key.len)
         return equals(m->key, what->key);
     if (attributes_read(m->attributes, &a) && a.id.size)
         return equals(a.id, what->id);
-    return m->headers && equals(batch_header_value(m, DEAD_ID_HEADER), what->id);
+    return !s->cancels && m->headers && equals(batch_header_value(m, DEAD_ID_HEADER), what->id);
 }
 
 static void take_match(struct peek *p, const struct mailbox *box, const struct batch_message *m,
@@ -92,7 +94,7 @@ static bool compare_run(struct peek *p, const struct mailbox *box, const struct 
     for (uint32_t i = 0; batch_next(&cursor, &m); i++) {
         if (i == parts.part.first + parts.part.count)
             batch_parts_next(&parts);
-        if (i < first || !is_match(s->what, &m))
+        if (i < first || !is_match(s, &m))
             continue;
         if (peek_is_full(p) || s->count == s->most) {
             s->at.next = scheduled ? p->run.index : p->run.base + i;
@@ -126,7 +128,7 @@ static enum err remove_matches(struct hosted_partition *h, struct search *s) {
     if (MUTATED(key_frees_id) && !id.size) /* the simulator's keys are also ids */
         id = (struct batch_string){(const char *)s->what->key.data, s->what->key.len};
     bool is_dry_run = s->what->dry_run && !MUTATED(dry_run_removes);
-    const struct removal in = {s->matches, s->count, id, is_dry_run, s->moving};
+    const struct removal in = {s->matches, s->count, id, is_dry_run, s->moving, s->cancels};
     enum err code =
         mailbox_remove(h->partition->mailbox, &in, &s->removed, now, &h->partition->mailbox_effects);
     if (s->removed.is_partial) { /* the same page again */
@@ -206,6 +208,8 @@ void search_begin(struct shard_link *l, struct hosted_partition *h, struct peek 
     struct search *s = p->search = xcalloc(1, sizeof *s);
     s->what = message_copy(what);
     s->removes = removal;
+    s->cancels = removal && removal->cancel;
+    s->what->scheduled |= s->cancels;
     s->expires = removal ? removal->expires : 0;
     s->at = *NEW(search_place, .next = what->from ? what->from->next : 0,
                  .position = what->from ? what->from->position : 0);

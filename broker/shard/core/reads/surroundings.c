@@ -7,6 +7,7 @@ void gateways_prepare(struct hosted_partition *h) {
     struct partition *p = h->partition;
     const char *paused[MAILBOX_SUBSCRIPTIONS_MAX];
     size_t count = 0;
+    p->pressure.cache_bytes_max = leader_caches_claim(h);
     if (!mailbox_leading(p->mailbox))
         return;
     deliver_waiting(h);
