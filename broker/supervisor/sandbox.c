@@ -116,13 +116,14 @@ static scmp_filter_ctx filter_open(uint32_t default_action) {
     CHECK(filter);
     CHECK(seccomp_attr_set(filter, SCMP_FLTATR_ACT_BADARCH, SCMP_ACT_ERRNO(ENOSYS)) == 0);
     CHECK(seccomp_attr_set(filter, SCMP_FLTATR_CTL_NNP, 0) == 0); /* sandbox_enter has set no_new_privs */
-    CHECK(seccomp_attr_set(filter, SCMP_FLTATR_API_SYSRAWRC, 1) == 0);
     return filter;
 }
 
 /* Frees the filter. Returns 0, or a negative errno. */
 static int filter_load(scmp_filter_ctx filter) {
     int result = seccomp_load(filter);
+    if (result == -ECANCELED) /* the kernel has refused the filter */
+        result = -errno;
     seccomp_release(filter);
     return result;
 }
@@ -229,8 +230,9 @@ void sandbox_forbid_listening(void) {
     add_calls(filter, SCMP_ACT_ERRNO(EPERM), forbidden, COUNT(forbidden));
     int result = seccomp_attr_set(filter, SCMP_FLTATR_CTL_TSYNC, 1);
     if (result == 0)
-        result = seccomp_load(filter);
-    seccomp_release(filter);
+        result = filter_load(filter);
+    else
+        seccomp_release(filter);
     if (result != 0)
         log_warn("the sandbox cannot forbid further ports: %s; allow the system call seccomp, and restart",
                  strerror(-result));

@@ -91,6 +91,17 @@ class RefusedCalls(harness.Case):
         self.assertIn('gateway warn the sandbox cannot forbid further ports', node.log())
         self.assertNotIn('cannot restrict', node.log())
 
+    def test_a_node_works_without_filters_and_says_why(self):
+        self.require_strace()
+        node = self.start(1, start=False)['n1']
+        # A process's first calls of seccomp only ask what the kernel supports.
+        node.prefix = ['strace', '-D', '-f', '--trace=seccomp', '--inject=seccomp:error=EPERM:when=3+',
+                       '-o', os.devnull]
+        node.cluster.start()
+        until(lambda: node.metric('mailroom_sandboxed', role='gateway') == 0, 'the metric')
+        self.assertIn('gateway warn the sandbox cannot restrict system calls: Operation not permitted', node.log())
+        self.assertEqual(node.log().count('cannot restrict'), len(ROLES))  # mr-log adds no line
+
     def test_the_admin_port_follows_the_limit_of_descriptors(self):
         node = self.start(1, start=False)['n1']
         node.prefix = ['prlimit', '--nofile=1024']
