@@ -2,6 +2,7 @@
 """The steps that the tests of this folder share."""
 
 import json
+import os
 
 import harness
 import answers
@@ -15,7 +16,13 @@ class Case(harness.Case):
 
     def __init_subclass__(cls):
         for version in frozen.VERSIONS[frozen.VERSIONS.index(cls.first):]:
-            setattr(cls, f'test_{version.replace(".", "_")}', lambda self, version=version: self.check(version))
+            setattr(cls, f'test_{version.replace(".", "_")}', lambda self, version=version: self.run_check(version))
+
+    def run_check(self, version):
+        is_at_an_end = version in (self.first, frozen.VERSIONS[-1])
+        if os.environ.get('TEST_FEW_FROZEN') and not is_at_an_end:
+            self.skipTest(f'left to --all: the data of release {version}')
+        self.check(version)
 
     def load(self, version, files):
         self.recorded = answers.in_present_form(json.loads((files / 'answers.json').read_text()), version)

@@ -16,9 +16,9 @@ from .jobs import CORES, ROOT, Job
 
 ALL = ['unit', 'sim', 'cluster', 'system', 'file-systems', 'manual', 'torture', 'neighbours', 'lint', 'clang', 'asan',
        'tsan', 'fuzz']
-DEFAULT = ['unit', 'short-sim', 'short-nodes']
+DEFAULT = ['short-unit', 'short-sim', 'short-nodes']
 STRICT = '--strict'
-SELECTIONS = {'--all': [*ALL, STRICT], '--default': DEFAULT, '--quick': ['unit', 'short-sim', 'cluster:story']}
+SELECTIONS = {'--all': [*ALL, STRICT], '--default': DEFAULT, '--quick': ['short-unit', 'short-sim', 'cluster:story']}
 # "nodes" has the tests of these suites, except the tests that take long, and the cases that need an earlier release.
 NODE_SUITES = ('cluster', 'system', 'manual')
 USE_THE_BUILD = ('system:installed', 'cluster:packages')  # they compile or install
@@ -27,6 +27,9 @@ SLOW_CLUSTER_TESTS = ('admin_port', 'changes', 'collector', 'dashboard', 'dashbo
                       'packages', 'processes', 'quarantine', 'sizes', 'small_disk', 'tls', 'upgrade', 'year')
 TAKE_LONG = (*(f'cluster:{name}' for name in SLOW_CLUSTER_TESTS), 'manual:site_in_browser',
              *system.marked('slow'))
+# "short-unit" leaves out these unit tests, each of which takes five seconds of CPU or more.
+SLOW_UNIT_TESTS = ('alerts', 'cluster_control', 'controller_core', 'dispatch_model', 'include_directions',
+                   'mailbox_random', 'shard_partition', 'wire_link_tls')
 SHORT_NODES = ('manual:README.md', 'cluster:story', *system.marked('default'))
 FILE_SYSTEMS = ('xfs', 'ext4', 'btrfs')
 LAST_RELEASE = '0.8.0'
@@ -50,8 +53,8 @@ WITH_NODES = ('library_threads', 'library_worker')  # their programs have the sa
 SANITIZED_NODES = 'asan:random_clients'
 NODES = ['broker/mailroomd', 'client/cli/mailroom']
 PACKAGES: dict[str, list[str]] = {
-    'cluster:story': [],
-    'unit': [], 'sim': [], 'short-sim': [], 'more-sim': [], 'nodes': ['nodes'], 'lint': ['lint'],
+    'cluster:story': [], 'short-unit': [],
+    'unit': ['alerts'], 'sim': [], 'short-sim': [], 'more-sim': [], 'nodes': ['nodes'], 'lint': ['lint'],
     'short-nodes': ['basic'], 'short-lint': ['lint'], 'clang': ['clang'], 'fuzz': ['clang', 'ccache']}
 SLOWER = 5  # multiplies the timeouts of meson.build: they only end a test that hangs
 BUILDS_FIRST = 10_000
@@ -83,6 +86,10 @@ def simulations(folder: str, name: str, first: str) -> list[Job]:
     sim = [f'{folder}/tests/sim/sim', '--first', first]
     return [Job(f'sim:{name}', [*sim, '--seeds', '600'], 'computes'),
             Job(f'sim:{name} sites', [*sim, '--seeds', '40', '--theme', 'sites'], 'computes')]
+
+
+def first_seeds(folder: str, count: int) -> Job:
+    return Job('sim:short', [f'{folder}/tests/sim/sim', '--seeds', str(count)], 'computes')
 
 
 def targets_of(folder: str) -> dict[str, dict[str, Any]]:
@@ -126,6 +133,11 @@ def with_releases(job: Job, versions: str) -> Job:
     return replace(job, environment={**job.environment, 'TEST_RELEASES': versions})
 
 
+def with_few_frozen(job: Job) -> Job:
+    """The tests of tests/past then open only the data of the oldest and the last release."""
+    return replace(job, environment={**job.environment, 'TEST_FEW_FROZEN': '1'})
+
+
 def after_build(jobs: list[Job], needs: Callable[[Job], bool], name: str, command: list[str]) -> list[Job]:
     """The jobs that need a further build wait for it without holding a place in their lane."""
     later = [job for job in jobs if needs(job)]
@@ -137,9 +149,11 @@ def short_suites(jobs: list[Job], folder: str) -> dict[str, list[Job]]:
     """Parts of the whole suites, with fixed seeds."""
     nodes = [job for job in jobs if job.name.startswith(NODE_SUITES) and job.name not in TAKE_LONG]
     torture = next(job for job in jobs if job.name == 'torture:torture')
-    return {'short-sim': [Job('sim:short', [f'{folder}/tests/sim/sim', '--seeds', '200'], 'computes')],
-            'more-sim': simulations(folder, 'more', '201'),
-            'short-nodes': [with_releases(job, '') for job in nodes if job.name in SHORT_NODES],
+    units = [job for job in jobs if job.name.startswith('unit:')]
+    return {'short-unit': [job for job in units if job.name.removeprefix('unit:') not in SLOW_UNIT_TESTS],
+            'short-sim': [first_seeds(folder, 50)],
+            'more-sim': [first_seeds(folder, 200), *simulations(folder, 'more', '201')],
+            'short-nodes': [with_few_frozen(with_releases(job, '')) for job in nodes if job.name in SHORT_NODES],
             'nodes': [with_releases(job, '') for job in nodes],
             'last-release': [with_releases(job, LAST_RELEASE) for job in nodes if needs_releases(job)],
             'short-torture': [replace(torture, command=[*torture.command, '--seconds', '30', '--seed', '1'])]}

@@ -5,6 +5,6 @@ foreach folder : ['base', 'model', 'proto', 'mailbox', 'replica', 'cluster', 'jo
   endif
 endforeach
 
-# alert rules for operators
-test('alerts', find_program('promtool'), suite: 'unit',
-  args: ['test', 'rules', files('../../deploy/monitoring/alerts_test.yaml', '../../deploy/monitoring/rabbitmq_test.yaml')])
+# The alert rules for operators. env looks for promtool, so that the other tests can be built without it.
+test('alerts', find_program('env'), suite: 'unit',
+  args: ['promtool', 'test', 'rules', files('../../deploy/monitoring/alerts_test.yaml', '../../deploy/monitoring/rabbitmq_test.yaml')])

@@ -127,7 +127,7 @@ class WithDpkg(System):
         build, tests = (set(self.packages(*groups).stderr.split(':')[-1].split())
                         for groups in (['build'], suites.packages(suites.DEFAULT, strict=False)))
         self.assertEqual(tests - build,
-                         {'libcriterion-dev', 'prometheus', 'iproute2', 'python3-pika', 'python3-qpid-proton'})
+                         {'libcriterion-dev', 'iproute2', 'python3-pika', 'python3-qpid-proton'})
 
     def test_an_old_library_is_named(self):
         self.library('jansson', '2.13.1')

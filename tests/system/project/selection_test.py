@@ -37,6 +37,17 @@ class Selection(unittest.TestCase):
             chosen = [name for name in suites.SHORT_NODES if suites.selects(f'system:{subject}', name)]
             self.assertIn(len(chosen), (2, 3), subject)
 
+    def test_ci_runs_in_full_what_the_default_shortens(self):
+        words = (harness.ROOT / '.ci/run').read_text().split(suites.STRICT)[-1].split()
+        names = [name for word in words for name in suites.SELECTIONS.get(word, [word])]
+        in_ci, by_default = ({job.name: job for job in suites.main_tests(chosen, str(harness.BUILD))}
+                             for chosen in (names, suites.DEFAULT))
+        for name in suites.SLOW_UNIT_TESTS:
+            self.assertIn(f'unit:{name}', in_ci.keys() - by_default.keys())
+        self.assertEqual(in_ci['sim:short'].command[-2:], ['--seeds', '200'])
+        self.assertIn('TEST_FEW_FROZEN', by_default['system:past_stopped'].environment)
+        self.assertEqual([name for name, job in in_ci.items() if 'TEST_FEW_FROZEN' in job.environment], [])
+
     def test_a_file_system_takes_a_test_or_a_subject(self):
         job, = suites.file_system_tests('xfs:reboot', 'build')
         self.assertEqual((job.name, job.environment['TEST_FILE_SYSTEM']), ('xfs:reboot', 'xfs'))
