@@ -50,6 +50,8 @@ struct key_slot {
 struct key_table { /* open addressing, so that the scan can fetch ahead */
     struct key_slot *slots;
     size_t count, capacity; /* capacity: 0, or a power of two */
+    struct key_slot *next;  /* for the next doubling; may be NULL */
+    size_t cleared;         /* of these slots */
 };
 
 struct keys {

@@ -182,7 +182,7 @@ struct cache_use keys_cache(const struct queue *q) {
     const struct dispatcher *d = q->dispatcher;
     const struct keys *keys = &q->keys;
     const uint64_t *n = q->counts;
-    size_t slots_bytes = keys->table.capacity * sizeof(struct key_slot) +
+    size_t slots_bytes = (keys->table.capacity + keys->table.cleared) * sizeof(struct key_slot) +
                          (keys->runnable.capacity + keys->longest.capacity) * sizeof(struct heap_node *);
     size_t unpaid_bytes = saturating_sub(slots_bytes, keys->table.count * KEY_SLOTS_BYTES);
     uint64_t backlog =
