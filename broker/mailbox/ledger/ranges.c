@@ -6,10 +6,12 @@
 
 #include "base/bulk.h"
 #include "base/large.h"
+#include "base/minmax.h"
 #include "base/search.h"
 #include "base/xalloc.h"
 
 enum { RANGES_CHUNK_MAX = 128, RANGES_CHUNK_MIN = 4, FREED_CHUNKS_MAX = 1024 };
+enum { SINGLE_CHANGE_COST = 8 }; /* of one range, beside copying one in a pass through the map */
 
 struct place { /* a position: chunk and item; chunk == count: the end */
     size_t chunk;
@@ -23,7 +25,7 @@ struct shared {
 };
 
 static struct shared *shared_of(const struct range_chunk *c) {
-    return (struct shared *)(void *)c->items - 1;
+    return (struct shared *)(void *)(c->items - c->front) - 1;
 }
 
 static void items_drop(const struct range_chunk *c) {
@@ -39,6 +41,7 @@ static void items_renew(struct range_chunk *c, const struct range *from) {
         memcpy(fresh->items, from, c->count * sizeof *from);
     items_drop(c);
     c->items = fresh->items;
+    c->front = 0;
 }
 
 static struct range_chunk *chunk_to_change(struct ranges *s, size_t at) {
@@ -76,18 +79,35 @@ void ranges_free(struct ranges *s) {
     *s = (struct ranges){0};
 }
 
+static uint64_t chunk_end(const struct ranges *s, size_t chunk) {
+    return s->chunks[chunk].items[s->chunks[chunk].count - 1].end;
+}
+
+/* Some chunk must end above the offset. */
+static size_t chunk_of(const struct ranges *s, uint64_t offset) {
+    size_t near = s->finger.chunk;
+    bool is_near = near < s->count && offset < chunk_end(s, near) && (!near || chunk_end(s, near - 1) <= offset);
+    return is_near ? near : LOWER_BOUND(i, 0, s->count, chunk_end(s, i) <= offset);
+}
+
+/* The chunk must end above the offset. */
+static uint32_t item_of(const struct range_chunk *c, uint64_t offset, uint32_t near) {
+    if (near < c->count && c->items[near].end <= offset)
+        near++;
+    bool is_near = near < c->count && offset < c->items[near].end && (!near || c->items[near - 1].end <= offset);
+    return is_near ? near : (uint32_t)LOWER_BOUND(i, 0, c->count, c->items[i].end <= offset);
+}
+
 /* The first range with end > offset. */
 static struct place place_of(const struct ranges *s, uint64_t offset) {
     bulk_mark();
-    size_t low = 0, high = s->count;
-    if (high && s->chunks[high - 1].items[s->chunks[high - 1].count - 1].end <= offset)
-        low = high;
-    low = LOWER_BOUND(i, low, high, s->chunks[i].items[s->chunks[i].count - 1].end <= offset);
-    struct place p = {low, 0};
-    if (low == s->count)
-        return p;
-    const struct range_chunk *c = &s->chunks[low];
-    p.item = (uint32_t)LOWER_BOUND(i, 0, c->count, c->items[i].end <= offset);
+    if (!s->count || chunk_end(s, s->count - 1) <= offset)
+        return (struct place){s->count, 0};
+    struct place p = {chunk_of(s, offset), 0};
+    p.item = item_of(&s->chunks[p.chunk], offset, s->finger.item);
+    struct ranges *moved = (struct ranges *)(uintptr_t)s; /* the finger is no part of the map's content */
+    moved->finger.chunk = (uint32_t)p.chunk;
+    moved->finger.item = p.item;
     return p;
 }
 
@@ -159,6 +179,10 @@ static struct place insert_at(struct ranges *s, struct place p, struct range r) 
         c->capacity = c->capacity ? c->capacity * 2 : RANGES_CHUNK_MIN;
         items_renew(c, c->items);
     }
+    if (c->front + c->count == c->capacity) {
+        c->items = memmove(c->items - c->front, c->items, c->count * sizeof *c->items);
+        c->front = 0;
+    }
     memmove(&c->items[p.item + 1], &c->items[p.item], (c->count - p.item) * sizeof *c->items);
     c->count++;
     write_at(s, p, r);
@@ -171,7 +195,12 @@ static void remove_at(struct ranges *s, struct place p, size_t count) {
         uint32_t here = c->count - p.item < count ? c->count - p.item : (uint32_t)count;
         c->count -= here;
         count -= here;
-        memmove(&c->items[p.item], &c->items[p.item + here], (c->count - p.item) * sizeof *c->items);
+        if (p.item < c->count / 2u) {
+            c->items = memmove(c->items + here, c->items, p.item * sizeof *c->items);
+            c->front += here;
+        } else {
+            memmove(&c->items[p.item], &c->items[p.item + here], (c->count - p.item) * sizeof *c->items);
+        }
         if (c->count == 0) {
             chunk_remove(s, p.chunk);
         } else if (p.item == c->count) {
@@ -229,8 +258,21 @@ static void replace(struct ranges *s, uint64_t first, uint64_t end, const struct
     remove_at(s, at, old_count);
 }
 
+/* The common case of a map that grows in order. False: the range needs more than the next free item. */
+static bool append(struct ranges *s, struct range r) {
+    struct range_chunk *c = s->count ? &s->chunks[s->count - 1] : NULL;
+    if (!c || c->front + c->count == c->capacity || r.first <= c->items[c->count - 1].end)
+        return false;
+    bulk_mark();
+    write_at(s, (struct place){s->count - 1, c->count}, r);
+    c->count++;
+    s->items++;
+    s->total += r.end - r.first;
+    return true;
+}
+
 void ranges_set(struct ranges *s, uint64_t first, uint64_t end, struct range_value value) {
-    if (first < end)
+    if (first < end && !append(s, (struct range){first, end, value}))
         replace(s, first, end, &value);
 }
 
@@ -277,8 +319,11 @@ const struct range *ranges_find_any(const struct ranges *s, uint64_t offset, uin
 uint64_t ranges_covered(const struct ranges *s, uint64_t first, uint64_t end) {
     uint64_t sum = 0;
     const struct range *r;
-    for (uint64_t at = first; at < end && (r = ranges_from(s, at)) && r->first < end; at = r->end) {
-        uint64_t low = r->first > at ? r->first : at, high = r->end < end ? r->end : end;
+    if (!s->count || first >= end)
+        return 0;
+    for (struct place p = place_of(s, first); (r = range_of(s, p)) && r->first < end;
+         p = next_place(s, p)) {
+        uint64_t low = r->first > first ? r->first : first, high = r->end < end ? r->end : end;
         sum += high - low;
     }
     return sum;
@@ -296,11 +341,138 @@ bool ranges_gap(const struct ranges *s, uint64_t *at, uint64_t end, uint64_t *st
     return true;
 }
 
+uint64_t ranges_piece_end(const struct ranges *s, uint64_t first, uint64_t end, size_t most) {
+    if (s->items <= most)
+        return end;
+    struct place p = place_of(s, first);
+    size_t item = p.item + most;
+    for (; p.chunk < s->count && item >= s->chunks[p.chunk].count; p.chunk++)
+        item -= s->chunks[p.chunk].count;
+    return p.chunk < s->count ? MIN(end, s->chunks[p.chunk].items[item].first) : end;
+}
+
 size_t ranges_memory(const struct ranges *s) {
     return (s->count == 1 ? s->chunks[0].capacity : s->count * RANGES_CHUNK_MAX) * sizeof(struct range);
 }
 
+/* ---- whole maps ---- */
+
+struct walk { /* through a map, in order */
+    struct range_chunk *chunk, *chunks_end;
+    const struct range *range; /* NULL: at the end */
+    bool consumes;             /* frees each chunk that it has passed */
+};
+
+struct stretch {
+    uint64_t end;
+    const struct range_value *value; /* NULL: a gap */
+};
+
+static struct walk walk_of(const struct ranges *s, bool consumes) {
+    if (!s->count)
+        return (struct walk){0};
+    return (struct walk){s->chunks, s->chunks + s->count, s->chunks->items, consumes};
+}
+
+/* The range or gap at this offset, which must not be below the previous one. */
+static inline struct stretch walk_to(struct walk *w, uint64_t offset) {
+    while (w->range && w->chunk->items[w->chunk->count - 1].end <= offset) {
+        bulk_mark();
+        if (w->consumes)
+            items_drop(w->chunk);
+        w->chunk++;
+        w->range = w->chunk < w->chunks_end ? w->chunk->items : NULL;
+    }
+    if (!w->range)
+        return (struct stretch){UINT64_MAX, NULL};
+    while (w->range->end <= offset)
+        w->range++;
+    if (w->range->first > offset)
+        return (struct stretch){w->range->first, NULL};
+    return (struct stretch){w->range->end, &w->range->value};
+}
+
+/* Adds a range above all others to a map that has only been built by this function. */
+static inline void build(struct ranges *s, uint64_t first, uint64_t end, const struct range_value *value) {
+    struct range_chunk *c = s->count ? &s->chunks[s->count - 1] : NULL;
+    struct range *last = c ? &c->items[c->count - 1] : NULL;
+    s->total += end - first;
+    if (last && last->end == first && value_equal(last->value, *value)) {
+        last->end = end;
+        return;
+    }
+    if (!c || c->count == RANGES_CHUNK_MAX) {
+        chunk_insert(s, s->count);
+        c = &s->chunks[s->count - 1];
+    }
+    if (c->count == c->capacity) {
+        c->capacity = s->count > 1 ? RANGES_CHUNK_MAX : MAX(2 * c->capacity, RANGES_CHUNK_MIN);
+        items_renew(c, c->items);
+    }
+    c->items[c->count++] = (struct range){first, end, *value};
+    c->kinds |= (uint64_t)1 << (value->a & 63);
+    s->items++;
+}
+
+enum combination { KEEP, CLEAR, SET };
+
+/* Builds the map anew, in one pass through both. */
+static void combine(struct ranges *s, const struct ranges *other, enum combination how,
+                    const struct range_value *value) {
+    struct walk own = walk_of(s, true), others = walk_of(other, false);
+    struct ranges out = {0};
+    for (uint64_t at = 0, end; at < UINT64_MAX; at = end) {
+        struct stretch mine = walk_to(&own, at), theirs = walk_to(&others, at);
+        end = how == SET || mine.value ? MIN(mine.end, theirs.end) : mine.end;
+        if (how == SET && theirs.value)
+            build(&out, at, end, value ? value : theirs.value);
+        else if (mine.value && (how == KEEP) == (theirs.value != NULL))
+            build(&out, at, end, mine.value);
+    }
+    walk_to(&own, UINT64_MAX);
+    if (s->chunks)
+        free(s->chunks - s->front);
+    *s = out;
+}
+
+static bool is_much_smaller(const struct ranges *s, const struct ranges *than) {
+    return s->items <= than->items / SINGLE_CHANGE_COST;
+}
+
+void ranges_set_all(struct ranges *s, const struct ranges *where, const struct range_value *value) {
+    if (!s->items && !value) {
+        ranges_free(s);
+        *s = ranges_copy(where);
+    } else if (is_much_smaller(where, s)) {
+        for (const struct range *r = ranges_from(where, 0); r; r = ranges_from(where, r->end))
+            ranges_set(s, r->first, r->end, value ? *value : r->value);
+    } else {
+        combine(s, where, SET, value);
+    }
+}
+
 void ranges_add_all(struct ranges *s, const struct ranges *more) {
-    for (const struct range *r = ranges_from(more, 0); r; r = ranges_from(more, r->end))
-        ranges_add(s, r->first, r->end);
+    ranges_set_all(s, more, &(struct range_value){0});
+}
+
+void ranges_clear_all(struct ranges *s, const struct ranges *gone) {
+    if (!is_much_smaller(gone, s)) {
+        combine(s, gone, CLEAR, NULL);
+        return;
+    }
+    for (const struct range *r = ranges_from(gone, 0); r; r = ranges_from(gone, r->end))
+        ranges_clear(s, r->first, r->end);
+}
+
+void ranges_keep_only(struct ranges *s, const struct ranges *kept) {
+    if (!is_much_smaller(kept, s)) {
+        combine(s, kept, KEEP, NULL);
+        return;
+    }
+    for (uint64_t at = 0, stop; ranges_gap(kept, &at, UINT64_MAX, &stop); at = stop)
+        ranges_clear(s, at, stop);
+}
+
+uint64_t ranges_end(const struct ranges *s) {
+    return s->count ? chunk_end(s, s->count - 1) : 0;
 }

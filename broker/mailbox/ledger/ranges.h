@@ -5,6 +5,7 @@
  * equal content has one form (checkpoints are compared byte by byte).
  *
  * A two-level sorted array: a lookup is a binary search, an insert moves at most one chunk.
+ * A lookup beside the previous one needs no search, so a walk in order takes linear time.
  * Pointers to ranges are valid until the next change of the map.
  */
 #ifndef MAILROOM_MAILBOX_RANGES_H
@@ -25,7 +26,8 @@ struct range {
 
 struct range_chunk {
     struct range *items;
-    uint32_t count, capacity;
+    uint16_t count, capacity;
+    uint16_t front; /* unused items before `items`, so that removing the first ones moves no others */
     uint64_t kinds; /* for ranges_find: bit n is set if an item may have value.a == n */
 };
 
@@ -35,6 +37,9 @@ struct ranges { /* all zero: empty */
     size_t front;   /* unused chunks before `chunks`, so that removing one near the start moves few others */
     uint64_t total; /* offsets covered */
     size_t items;   /* in all chunks */
+    struct {
+        uint32_t chunk, item;
+    } finger; /* where the last lookup ended; it may be outdated */
 };
 
 void ranges_free(struct ranges *s); /* afterwards, the map is empty and usable */
@@ -51,14 +56,21 @@ const struct range *ranges_find_any(const struct ranges *s, uint64_t offset, uin
 /* Sets the value of [first, end). Does nothing if the range is empty. */
 void ranges_set(struct ranges *s, uint64_t first, uint64_t end, struct range_value value);
 void ranges_add(struct ranges *s, uint64_t first, uint64_t end); /* with a value of zeros */
-void ranges_add_all(struct ranges *s, const struct ranges *more);
 /* Removes [first, end) from the map. */
 void ranges_clear(struct ranges *s, uint64_t first, uint64_t end);
+/* The same for all ranges of another map, in linear time. value NULL: that of each range. */
+void ranges_set_all(struct ranges *s, const struct ranges *where, const struct range_value *value);
+void ranges_add_all(struct ranges *s, const struct ranges *more);
+void ranges_clear_all(struct ranges *s, const struct ranges *gone);
+void ranges_keep_only(struct ranges *s, const struct ranges *kept);
+uint64_t ranges_end(const struct ranges *s); /* of the last range; 0: there is none */
 /* How many offsets of [first, end) are covered. */
 uint64_t ranges_covered(const struct ranges *s, uint64_t first, uint64_t end);
 /* The next uncovered range [*at, *stop) within [*at, end); false if there is none.
  * Loop: for (at = first; ranges_gap(s, &at, end, &stop); at = stop). */
 bool ranges_gap(const struct ranges *s, uint64_t *at, uint64_t end, uint64_t *stop);
+/* Where a piece of [first, end) with at most so many ranges (not 0) ends. */
+uint64_t ranges_piece_end(const struct ranges *s, uint64_t first, uint64_t end, size_t most);
 static inline size_t ranges_count(const struct ranges *s) {
     return s->items;
 }
