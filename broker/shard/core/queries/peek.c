@@ -164,25 +164,37 @@ void peek_append(struct peek *p, const struct mailbox *box, const struct batch_m
     p->bytes += f->bytes;
 }
 
-static void collect(const struct hosted_partition *hosted, struct peek *p, const struct body *batch) {
-    struct batch_cursor cursor = batch_body_messages(batch);
+struct peek_place { /* where the last run has ended; a batch can have thousands */
+    const struct body *batch;
+    uint32_t position;
+    struct batch_cursor messages;
+    struct batch_parts parts;
+};
+
+static void collect(const struct hosted_partition *hosted, struct peek *p, const struct body *batch,
+                    struct peek_place *place) {
     struct batch_header h;
     struct batch_message m;
     uint64_t end = p->run.first - p->run.base + p->run.count;
     batch_read_header(body_head(batch), &h);
-    struct batch_parts parts = batch_body_parts(batch);
+    if (place->batch != batch)
+        *place = (struct peek_place){batch, 0, batch_body_messages(batch), batch_body_parts(batch)};
+    const struct batch_part *part = &place->parts.part;
     const struct mailbox *box = hosted->partition->mailbox;
     const struct backup_pin *hold = backup_pin_find(box, p->what.backup);
     p->reads_ahead = batch->size <= SMALL_BATCH_BYTES;
-    for (uint32_t i = 0; i < end && batch_next(&cursor, &m); i++) {
-        if (i == parts.part.first + parts.part.count)
-            batch_parts_next(&parts);
-        p->run.stamp = parts.part.stamp;
-        p->unverified = parts.part.unverified;
+    for (; place->position < end && batch_next(&place->messages, &m); place->position++) {
+        uint32_t i = place->position;
+        if (i == part->first + part->count)
+            batch_parts_next(&place->parts);
+        p->run.stamp = part->stamp;
+        p->unverified = part->unverified;
         struct due at = p->what.scheduled ? message_due(&h, i, &m) : (struct due){0, p->run.base + i};
         at.time += p->run.to_wall;
         if (due_before(at, p->from))
             continue;
+        if (!p->what.scheduled && peek_is_full(p)) /* later offsets displace nothing */
+            return;
         if (hold ? !backup_pin_hides(hold, p->what.scheduled, at.number) : !mailbox_hides(box, p->what.scheduled, at.number))
             add(p, box, &m, at);
     }
@@ -299,6 +311,7 @@ static void read_ahead(struct hosted_partition *h, struct peek *p, struct mailbo
 
 static void proceed(struct hosted_partition *h, struct peek *p, const struct rlog_read *read) {
     struct mailbox_peeked previous = p->run;
+    struct peek_place place = {0};
     size_t at = 0;
     enum err code;
     for (; (code = next_run(p, h->partition->mailbox)) == ERR_OK && p->run.count; previous = p->run) {
@@ -314,7 +327,7 @@ static void proceed(struct hosted_partition *h, struct peek *p, const struct rlo
             deliver_want(h, &p->batch);
             return;
         }
-        collect(h, p, batch);
+        collect(h, p, batch, &place);
     }
     peek_reply(h->shard, p, code);
 }
@@ -367,7 +380,7 @@ static void on_batch(struct wanted_batch *wanted, struct shard *shard, struct bo
     struct hosted_partition *h = wanted->index ? shard_leader(shard, p->partition) : NULL;
     bool is_collected = h && batch && refresh_run(p, h->partition->mailbox);
     if (is_collected)
-        collect(h, p, batch);
+        collect(h, p, batch, &(struct peek_place){0});
     bool merged = h && !is_collected && !p->what.scheduled &&
                   !mailbox_batch_live(h->partition->mailbox, wanted->index) &&
                   mailbox_batch_index(h->partition->mailbox, p->run.first);
