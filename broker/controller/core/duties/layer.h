@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* What a controller does by itself: it applies the log, lets nodes join, and carries out promotions. */
+/* A controller's own duties: applying the log, letting nodes join, and carrying out promotions. */
 #ifndef MAILROOM_CONTROLLER_DUTIES_LAYER_H
 #define MAILROOM_CONTROLLER_DUTIES_LAYER_H
 

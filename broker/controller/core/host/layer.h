@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* What every layer needs of the controller: its log, its links, and the parts of messages. */
+/* The parts that every layer of the controller needs: its log, its links, and the parts of messages. */
 #ifndef MAILROOM_CONTROLLER_HOST_LAYER_H
 #define MAILROOM_CONTROLLER_HOST_LAYER_H
 

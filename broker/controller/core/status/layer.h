@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* What this node tells others: heartbeats, the map, exchanges, leases, status and warnings. */
+/* This node's news for others: heartbeats, the map, exchanges, leases, status and warnings. */
 #ifndef MAILROOM_CONTROLLER_STATUS_LAYER_H
 #define MAILROOM_CONTROLLER_STATUS_LAYER_H
 

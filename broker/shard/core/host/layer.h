@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* What every layer needs of the shard: its partitions and links, its log, and reports to controllers. */
+/* The parts of the shard that every layer needs: partitions, links, the log, and reports to controllers. */
 #ifndef MAILROOM_SHARD_HOST_LAYER_H
 #define MAILROOM_SHARD_HOST_LAYER_H
 
