@@ -13,12 +13,13 @@ void consumers_await(struct queue *q); /* the holders: lost until they attach */
 void consumer_detached(const struct consumer *c, enum err reason);
 void consumer_stalled(struct consumer *c);
 void on_consumer_timer(struct consumer *c);
-void on_lease_timer(struct lease *l);
+void on_lease_timer(struct queue *q); /* checks its first lease */
 bool place_outdated(struct mailbox_place place, struct mailbox_place known);
 
 /* ---- recovery.c ---- */
 /* Does the next step. If recovery has ended, returns the MAYBE_DELIVERED messages. */
 void recovery_check(struct dispatcher *d);
+void recovery_begin_fill(struct queue *q); /* of q->unfilled. A short backlog is complete at once */
 void recovery_fill(struct queue *q, uint64_t first, uint64_t end); /* these offsets are needed now */
 
 #endif

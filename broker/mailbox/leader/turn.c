@@ -5,6 +5,7 @@
 #include "mailbox/leader/layer.h"
 
 enum { TURN_RANGES_MAX = 16384, TURN_STEPS_MAX = 4096, MIXED_BATCH_COST = 4 };
+enum { RANGE_COST = 2 }; /* in batches */
 
 struct dispatcher *dispatcher_at(const struct mailbox *m, usec_t now, struct mailbox_effects *fx) {
     struct dispatcher *d = m->dispatcher;
@@ -23,6 +24,13 @@ bool turn_is_full(const struct dispatcher *d) {
 
 uint64_t dispatcher_piece_end(const struct dispatcher *d, uint64_t first, uint64_t end) {
     size_t most = d->mailbox->options.step;
+    for (size_t i = 0; i < d->queues_count; i++) { /* a few batches can have very many ranges */
+        const struct queue *q = d->queues[i];
+        size_t ranges = 1 + most / (RANGE_COST * d->queues_count);
+        end = ranges_piece_end(&q->messages, first, end, ranges);
+        end = ranges_piece_end(&q->subscription->settled, first, end, ranges);
+        end = ranges_piece_end(&q->subscription->returned, first, end, ranges);
+    }
     if (d->queues_count &&
         (d->ledger->settings.priorities || ledger_by_key(d->ledger))) /* a range for each batch */
         most = 1 + most / (MIXED_BATCH_COST * d->queues_count);

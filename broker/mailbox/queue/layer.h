@@ -102,7 +102,8 @@ void messages_requeue(struct queue *q, struct range r, enum return_kind kind, in
 /* They have expired or overflowed. */
 void messages_drop(struct queue *q, const struct range *r, enum dead_letter_reason reason);
 void lease_renew(struct lease *l, usec_t duration);
-void lease_free(struct lease *l);
+void lease_check_at(struct lease *l, usec_t at); /* of a consumer's lease: see on_lease_timer */
+void leases_free(struct queue *q);               /* at the end of the queue; over several turns */
 void lease_end(struct lease *l, enum return_kind kind);
 void lease_time_out(struct lease *l); /* ends the lease, and reports that */
 enum return_kind

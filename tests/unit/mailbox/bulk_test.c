@@ -88,6 +88,28 @@ STORY(bulk, a_rewind, half_acked()) {
     cr_expect(ge(uint, reports_of_replay(w, first), REPORTS_MIN));
 }
 
+/* The marks also count an entry's work. Counting a batch again for each of its holes would take their square.
+ */
+Test(bulk, the_holes_of_one_batch_cost_linear_work) {
+    enum { MARKS_PER_MESSAGE = 8 };
+    struct world *w = JOBS(.settings = {.retain_time = 3600 * USEC_S});
+    world_publish_next(w, BACKLOG);
+    world_attach(w, 'A', BACKLOG);
+    for (uint64_t i = 0; i < BACKLOG; i += 2)
+        world_ack(w, 'A', i, 1);
+    world_turn(w);
+    size_t first = w->log_count;
+    mailbox_subscribe(w->leader, "late", FROM_FIRST, 0, 1, &w->fx);
+    world_turn(w);
+    mailbox_unsubscribe(w->leader, "late", &w->fx);
+    world_turn(w);
+    struct rewind in = {.subscription = "default", .from = FROM_FIRST};
+    cr_assert(eq(int, mailbox_rewind(w->leader, &in, &(struct rewound){0}, w->now, &w->fx), ERR_OK));
+    world_turn(w);
+    cr_expect(le(uint, reports_of_replay(w, first), MARKS_PER_MESSAGE * BACKLOG / BULK_MARKS_PER_REPORT));
+    world_close(w);
+}
+
 STORY(bulk, a_checkpoint, half_acked()) {
     cr_expect(ge(uint, reports_of_restore(w), REPORTS_MIN));
 }

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "mailbox/dispatcher.h"
+#include "mailbox/requests/rewind.h"
 #include "world.h"
 
 enum { BACKLOG = 600, STEP = 4 };
@@ -130,6 +131,11 @@ Test(steps, a_lower_limit_holds_after_a_publish_and_a_failover) {
             world_turn(w);
         }
         world_fail_over(w, NULL, 0);
+        w->manual_commit = false;
+        for (unsigned i = 0; ready && i < BACKLOG; i++) { /* the new leader completes a queue's trim */
+            world_wait(w, 1);
+            world_turn(w);
+        }
         cr_expect(eq(u64, world_totals(w).messages, 7));
         world_close(w);
     }
@@ -220,4 +226,103 @@ STORY(steps, a_new_subscription_gets_the_backlog_by_priority,
         world_turn(w);
     }
     cr_expect(q->levels[0].count == BACKLOG / 2 && q->levels[1].count == BACKLOG / 2);
+}
+
+/* ---- one batch with many holes ---- */
+
+/* Every second message is acked, and consumer A has returned the others. */
+static struct world *scattered(struct mailbox_settings settings) {
+    struct world *w = JOBS(.payload = 10, .settings = settings);
+    world_publish_next(w, BACKLOG);
+    world_attach(w, 'A', BACKLOG);
+    for (uint64_t i = 0; i < BACKLOG; i += 2)
+        world_ack(w, 'A', i, 1);
+    world_detach(w, 'A', DETACH_CLEAN);
+    world_turn(w);
+    w->leader->options.step = STEP;
+    world_clear_trace(w);
+    return w;
+}
+
+STORY(steps, a_purge_of_holes_goes_in_pieces, scattered((struct mailbox_settings){0})) {
+    w->manual_commit = true;
+    mailbox_purge(w->leader, &w->fx);
+    cr_expect(eq(u64, drop_in_pieces(w), 0));
+}
+
+static void limit_to_one(struct world *w) {
+    w->settings.max_messages = 1;
+    mailbox_settings(w->leader, &w->settings, &w->fx);
+    for (unsigned i = 0; i < BACKLOG; i++) {
+        uint64_t before = world_totals(w).messages;
+        world_wait(w, 1);
+        world_turn(w);
+        cr_assert(le(u64, before, world_totals(w).messages + 4 * STEP));
+    }
+    cr_expect(eq(u64, world_totals(w).messages, 1));
+}
+
+STORY(steps, a_trim_of_holes_goes_in_pieces,
+      scattered((struct mailbox_settings){.overflow = OVERFLOW_DROP_OLDEST, .limit_ready = true})) {
+    limit_to_one(w);
+}
+
+STORY(steps, a_trim_of_many_batches_goes_in_pieces,
+      backlog((struct mailbox_settings){.overflow = OVERFLOW_DROP_OLDEST, .limit_ready = true})) {
+    limit_to_one(w);
+}
+
+/* The queue has only its first messages yet. Its counts are exact, and nothing overtakes the others. */
+static void expect_start_in_pieces(struct world *w, const char *name, size_t number, uint64_t replaying) {
+    const struct queue *q = queue_find(w->leader->dispatcher, name);
+    const struct consumer_id id = world_consumer('B');
+    const uint64_t delivered = q->delivered;
+    struct subscription_stats stats;
+    cr_assert(gt(u64, q->unfilled.total, BACKLOG / 2));
+    mailbox_subscription_stats(w->leader, number, &stats);
+    cr_expect(stats.ready == BACKLOG && stats.delayed == 0 && stats.replaying == replaying);
+    mailbox_attach_as(w->leader, &id, (struct mailbox_place){1}, name, "", &(struct consumer_role){0}, w->now,
+                      &w->fx);
+    mailbox_lend(w->leader, &id, name, BACKLOG + 1, MAILBOX_MESSAGE_BYTES_ANY, w->now, &w->fx);
+    PUBLISH(w, {0});
+    cr_expect(eq(u64, q->delivered, delivered));
+    for (unsigned i = 0; i < BACKLOG; i++) {
+        world_wait(w, 1);
+        world_turn(w);
+    }
+    cr_expect(q->delivered == delivered + BACKLOG + 1 && !q->unfilled.total);
+}
+
+STORY(steps, a_new_subscription_fills_its_holes_in_pieces, scattered((struct mailbox_settings){0})) {
+    mailbox_subscribe(w->leader, "audit", FROM_FIRST, 0, 1, &w->fx);
+    world_run(w);
+    expect_start_in_pieces(w, "audit", 1, 0);
+}
+
+STORY(steps, a_rewind_fills_its_holes_in_pieces,
+      scattered((struct mailbox_settings){.retain_time = 60 * USEC_S})) {
+    struct rewound rewound;
+    mailbox_rewind(w->leader, &(struct rewind){"default", FROM_FIRST}, &rewound, w->now, &w->fx);
+    world_run(w);
+    cr_expect(eq(u64, rewound.messages, BACKLOG / 2));
+    expect_start_in_pieces(w, "default", 0, BACKLOG / 2);
+}
+
+/* Each of these messages costs a visit to its key. */
+Test(steps, long_leases_with_keys_end_over_several_turns) {
+    enum { LEASES = 64, MESSAGES = LEASES * MAILBOX_RUN_MESSAGES_MAX };
+    struct world *w = JOBS(.keys = true, .settings = {.key_limit = MAILBOX_KEY_LIMIT_MAX});
+    struct queue *q = w->leader->dispatcher->queues[0];
+    world_attach(w, 'A', 0);
+    for (uint64_t first = 0; first < MESSAGES; first += MAILBOX_RUN_MESSAGES_MAX) {
+        world_publish_next(w, MAILBOX_RUN_MESSAGES_MAX);
+        w->now++;
+        const struct range r = *ranges_at(&q->messages, first);
+        messages_delay(q, &r, w->epoch, WORLD_STAMP + w->now + USEC_S);
+    }
+    w->now += 2 * USEC_S;
+    mailbox_tick(w->leader, w->now, &w->fx);
+    cr_expect(gt(u64, q->counts[MESSAGE_READY], 0));
+    cr_expect(lt(u64, q->counts[MESSAGE_READY], MESSAGES / 2));
+    world_close(w);
 }
