@@ -20,7 +20,7 @@ test('include_directions_self', include_directions, args: '--self', suite: 'unit
 
 run_node = find_program('run_node')
 foreach folder : ['disk', 'world', 'unit', 'sim', 'cluster', 'dashboard', 'amqp', 'amqp091', 'torture', 'stalls',
-  'clock', 'storage', 'fuzz', 'long/mixed', 'long/sites', 'long/copies', 'long/embedding']
+  'clock', 'storage', 'fuzz', 'long/mixed', 'long/sites', 'long/copies', 'long/embedding', 'bench/partition']
   if fs.exists(folder / 'meson.build')
     subdir(folder)
   endif
