@@ -223,7 +223,7 @@ def releases_command(jobs: list[Job]) -> list[str]:
 
 def is_test_program(target: str) -> bool:
     """The other targets are the product, and the small programs and libraries that tests use."""
-    return target.endswith('_test') or target.startswith('tests/sim/')
+    return target.endswith('_test') or target.startswith(('tests/sim/', 'tests/bench/'))
 
 
 def test_programs_of(job: Job) -> set[str]:

@@ -8,4 +8,5 @@ shapes = executable('shapes', 'main.c', 'shapes.c', 'requests.c', 'clients.c', '
   link_args: '-Wl,--allow-multiple-definition', # host.c replaces some functions of the library wire
   include_directories: root, dependencies: [journal_rig, shard_core, config], build_by_default: false)
 # The build fails if a request has no row.
-custom_target('shapes_checked', output: 'shapes_checked', command: [shapes, '--check'], capture: true)
+custom_target('shapes_checked', output: 'shapes_checked', command: [shapes, '--check'], capture: true,
+  build_by_default: true)
