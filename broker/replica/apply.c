@@ -9,6 +9,7 @@ static void apply(struct replica *r, const struct entry *entry, struct replica_e
     e->entry = *entry;
     body_keep(entry->body);
     r->applied++;
+    r->apply_rests = entry->type < 64 && r->costly_types >> entry->type & 1;
     lead_applied(r, fx);
 }
 
@@ -20,7 +21,7 @@ static uint64_t applicable(const struct replica *r) {
 
 void apply_committed(struct replica *r, struct replica_effects *fx) {
     /* A damaged replica may know of commits that it no longer has. */
-    while (!r->fetch_from && r->applied < applicable(r) && r->applied < r->log.last_index) {
+    while (!r->fetch_from && !r->apply_rests && r->applied < applicable(r) && r->applied < r->log.last_index) {
         uint64_t from = r->applied + 1;
         const struct slot *slot = log_slot(&r->log, from);
         if (slot) {
@@ -39,6 +40,13 @@ void apply_committed(struct replica *r, struct replica_effects *fx) {
         return;
     }
     log_trim(r);
+}
+
+void apply_tick(struct replica *r, struct replica_effects *fx) {
+    if (!r->apply_rests)
+        return;
+    r->apply_rests = false;
+    apply_committed(r, fx);
 }
 
 void commit_to(struct replica *r, uint64_t index, struct replica_effects *fx) {
@@ -70,7 +78,7 @@ void replica_fetched(struct replica *r, member_t reader, uint64_t from, const st
             return;
         bool outdated = r->fetch_void || from > r->apply_until;
         r->fetch_from = 0;
-        for (size_t i = 0; i < count; i++)
+        for (size_t i = 0; i < count && !r->apply_rests; i++)
             if (entries[i].index == r->applied + 1 && entries[i].index <= applicable(r) &&
                 log_epoch_at(&r->log, entries[i].index) == entries[i].epoch)
                 apply(r, &entries[i], fx);

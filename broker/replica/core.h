@@ -215,6 +215,8 @@ struct replica {
 
     uint64_t commit, applied;
     uint64_t apply_until;
+    uint64_t costly_types; /* see replica_options */
+    bool apply_rests;      /* after such an entry, until the next tick */
     uint64_t standby_match; /* the standby copy has stored the log up to here; 0: unknown */
     bool current;        /* see replica_current; independent of role and health, since it tells of the past */
     uint64_t fetch_from; /* to apply: start of the FETCH in progress; 0: none */
@@ -328,6 +330,7 @@ const struct replica_set *log_voters(const struct replica *r);
 /* ---- apply.c ---- */
 
 void commit_to(struct replica *r, uint64_t index, struct replica_effects *fx);
+void apply_tick(struct replica *r, struct replica_effects *fx);
 void apply_committed(struct replica *r, struct replica_effects *fx);
 
 /* ---- lead.c ---- */

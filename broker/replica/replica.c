@@ -37,6 +37,7 @@ struct replica *replica_new(const struct replica_options *options, const struct 
     r->synced = options->synced;
     r->trailing = options->trailing;
     r->config_in_log = options->config_in_log;
+    r->costly_types = options->costly_types;
     r->cache_limit = options->cache_bytes ? options->cache_bytes : REPLICA_CACHE_BYTES_DEFAULT;
     r->append_entries = options->append_entries ? options->append_entries : REPLICA_APPEND_CACHED_MAX;
     CHECK(r->append_entries <= REPLICA_APPEND_CACHED_MAX);
@@ -124,7 +125,7 @@ void replica_pump(struct replica *r, usec_t now, struct replica_effects *fx) {
 }
 
 usec_t replica_deadline(const struct replica *r) {
-    if (r->repair == REPAIR_UNMARKED)
+    if (r->repair == REPAIR_UNMARKED || r->apply_rests)
         return 0;
     usec_t at = r->report_at;
     if (leads(r) && r->lease_at < at)
@@ -144,6 +145,7 @@ usec_t replica_deadline(const struct replica *r) {
 
 void replica_tick(struct replica *r, usec_t now, struct replica_effects *fx) {
     damage_mark_due(r, fx);
+    apply_tick(r, fx);
     resend_tick(r, now, fx);
     if (r->report_at <= now)
         report_again(r, now, fx);

@@ -125,6 +125,7 @@ struct replica_options {
                               REPLICA_TRAIL_US, and so syncs once for several */
     size_t cache_bytes;    /* 0: REPLICA_CACHE_BYTES_DEFAULT */
     size_t append_entries; /* limit per append; 0: REPLICA_APPEND_CACHED_MAX */
+    uint64_t costly_types; /* a bit for each type of entry after which the next one waits for a new turn */
 };
 
 /* ---- messages between replicas (proto/peer.proto) ---- */

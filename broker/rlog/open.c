@@ -115,7 +115,8 @@ static bool recover(struct rlog *l, const struct rlog_options *o) {
                                                            .synced = o->synced,
                                                            .config_in_log = o->config_in_log,
                                                            .trailing = !o->config_in_log,
-                                                           .append_entries = o->append_entries},
+                                                           .append_entries = o->append_entries,
+                                                           .costly_types = o->costly_types},
                                  &state);
     l->checkpoint_base = l->applied = state.base_index;
     if (l->replica && checkpoint == CHECKPOINT_NONE && state.base_index) { /* the start of the log is lost */

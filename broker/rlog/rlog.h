@@ -222,6 +222,7 @@ struct rlog_options {
     bool only_copy;  /* no other replica exists: use everything that can be read (replica_only_copy) */
     bool check_boot; /* durability written: notice what a power failure has cost (replica_suspect_tail) */
     size_t append_entries;
+    uint64_t costly_types;       /* see replica_options */
     uint64_t checkpoint_entries; /* write a checkpoint after so many entries */
     struct replica_set founders; /* metadata group: the voters before the first CONFIG entry */
 };

@@ -322,6 +322,12 @@ static uint64_t subscribe_at_time(const struct row *row) {
     return subscribe_from(FROM_TIME, 1);
 }
 
+static uint64_t subscribe_four(const struct row *row) {
+    for (int i = 0; i < 3; i++)
+        add_subscription(FROM_OFFSET, row->messages / 4 * 3);
+    return subscribe_from(FROM_OFFSET, row->messages / 4 * 3);
+}
+
 static uint64_t subscribe_to_history(const struct row *row) {
     make_history(row);
     return subscribe(row);
@@ -480,6 +486,7 @@ const struct request requests[] = {{"publish", publish_more},
                                    {"subscribe", subscribe},
                                    {"subscribe at an offset", subscribe_at_offset},
                                    {"subscribe at a time", subscribe_at_time},
+                                   {"subscribe four at once", subscribe_four},
                                    {"subscribe to a history", subscribe_to_history},
                                    {"unsubscribe", unsubscribe},
                                    {"unsubscribe, all held", unsubscribe_held},

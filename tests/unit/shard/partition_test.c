@@ -385,6 +385,35 @@ STORY(partition, a_receipt_follows_the_commit, open_world(3)) {
     expect(w, "1 receipt 1 at 0 again\n1 receipt 2 at 1\n");
 }
 
+static size_t subscriptions_of(const struct host *h) {
+    struct mailbox_stats stats;
+    mailbox_stats(h->p->mailbox, &stats);
+    return stats.subscriptions;
+}
+
+STORY(partition, each_replica_adds_one_subscription_in_a_turn, open_world(3)) {
+    static const char *const names[] = {"a", "b", "c"};
+    struct partition *leader = at(w, 1)->p;
+    for (size_t i = 0; i < 3; i++)
+        mailbox_subscribe(leader->mailbox, names[i], FROM_FIRST, 0, 1, &leader->mailbox_effects);
+    partition_run(leader, w->now);
+    publish(w, 1, 1);
+    size_t known[HOSTS] = {1, 1, 1};
+    for (int turn = 0; turn < 20; turn++) {
+        run_until_idle(w);
+        w->now += 10 * USEC_MS;
+        for (struct host *h = w->hosts; h < w->hosts + HOSTS; h++) {
+            size_t *before = &known[h - w->hosts];
+            cr_assert_leq(subscriptions_of(h), *before + 1);
+            *before = subscriptions_of(h);
+            if (partition_deadline(h->p) <= w->now)
+                partition_tick(h->p, w->now);
+        }
+    }
+    cr_expect(known[0] == 4 && known[1] == 4 && known[2] == 4);
+    expect(w, "1 receipt 1 at 0\n");
+}
+
 STORY(partition, messages_are_delivered_within_the_leader_lease_and_settled, open_world(3)) {
     publish(w, 1, 1);
     run_until_idle(w);

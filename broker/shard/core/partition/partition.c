@@ -16,6 +16,9 @@
 
 enum { GATEWAYS_MAX = 1024, DEAD_PER_TURN = 65536, PUMPS_PER_TURN = 3 };
 
+/* Each of these entries visits a whole backlog, and a file of definitions can bring hundreds at once. */
+#define COSTLY_ENTRIES (UINT64_C(1) << ENTRY_SUBSCRIBE | UINT64_C(1) << ENTRY_REWIND)
+
 static void on_applies(void *partition, const struct entry *entry) {
     struct partition *p = partition;
     p->host->applies(p->host_context, p, entry);
@@ -420,6 +423,7 @@ struct partition *partition_new(const struct partition_options *options) {
                                          .synced = options->settings.durability != DURABILITY_WRITTEN,
                                          .check_boot = options->settings.durability == DURABILITY_WRITTEN,
                                          .append_entries = options->append_entries,
+                                         .costly_types = COSTLY_ENTRIES,
                                          .only_copy = options->only_copy,
                                          .checkpoint_entries = PARTITION_CHECKPOINT_ENTRIES});
     if (!p->log) {
