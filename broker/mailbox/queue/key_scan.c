@@ -88,6 +88,7 @@ static void review_order(struct queue *q) {
 /* The host has yet to learn what the cache wants now, so this turn scans little. */
 void keys_void_queues(struct queue *q) {
     begin_turn(q);
+    q->keys.claimed_bytes = keys_cache(q).wanted_bytes;
     q->keys.scans_left = MIN(q->keys.scans_left, FIRST_SCANS_MAX);
     outdate_all(q);
     q->keys.queues_from = q->keys.version;
@@ -189,7 +190,16 @@ struct cache_use keys_cache(const struct queue *q) {
         saturating_sub(n[MESSAGE_READY], keys->waiting) + n[MESSAGE_MAYBE_DELIVERED] + n[MESSAGE_UNCLAIMED];
     uint64_t new_keys = MIN(backlog, 1 + SCANS_MAX / NEW_KEY_COST / d->queues_count) + d->proposed_messages;
     size_t filled_bytes = keys_cached_bytes(keys) + new_keys * NEW_KEY_BYTES;
-    return (struct cache_use){keys_cached_bytes(keys) + unpaid_bytes, filled_bytes * 100 / FILL_PERCENT};
+    size_t wanted_bytes = MAX(filled_bytes * 100 / FILL_PERCENT, keys->claimed_bytes);
+    return (struct cache_use){keys_cached_bytes(keys) + unpaid_bytes, wanted_bytes};
+}
+
+/* More room would not make the cache grow. */
+static bool is_complete(const struct queue *q) {
+    const struct keys *keys = &q->keys;
+    if (keys->outdated || keys->unlisted || scan_waits(q))
+        return false;
+    return q->counts[MESSAGE_READY] == keys->waiting || keys->runnable.count >= RUNNABLE_KEYS_MAX;
 }
 
 static void trim_heap(struct heap *h) {
@@ -249,4 +259,6 @@ void keys_work(struct queue *q) {
         q->dirty = true;
     }
     pace_rescan(q, steps - keys->scans_left);
+    if (is_complete(q))
+        keys->claimed_bytes = 0;
 }

@@ -143,6 +143,32 @@ STORY(caches, subscriptions_share_the_grant, ORDERED()) {
         cr_expect(gt(sz, w->leader->dispatcher->queues[i]->keys.runnable.count, 100));
 }
 
+STORY(caches, a_later_subscription_and_a_full_one_come_to_rest, ORDERED()) {
+    enum { LARGE_GRANT = 32 * GRANT }; /* far more than a turn adds */
+    w->pressure.cache_bytes_max = LARGE_GRANT;
+    publish_keys(w, 60000, 0, 60000);
+    mailbox_subscribe(w->leader, "late", FROM_FIRST, 0, 1, &w->fx);
+    run_with(w, LARGE_GRANT, 300);
+    const struct keys *late = &w->leader->dispatcher->queues[1]->keys;
+    uint32_t versions = keys_of(w)->version + late->version;
+    run_with(w, LARGE_GRANT, 200);
+    cr_expect(eq(u32, keys_of(w)->version + late->version, versions));
+}
+
+STORY(caches, keys_that_wait_for_a_retry_leave_room_for_the_others, ORDERED()) {
+    enum { STALLED = 100, HEALTHY = 5 };
+    w->pressure.cache_bytes_max = GRANT;
+    publish_keys(w, STALLED, 0, STALLED);
+    start_consumer(w, STALLED);
+    for (uint64_t i = 0; i < STALLED; i++)
+        world_settle_with(w, 'A', (struct mailbox_settlement){SETTLE_NACK, i, 1, w->epoch, .delay = HOUR});
+    publish_keys(w, 200000, 0, STALLED);
+    uint64_t unlisted = keys_of(w)->unlisted;
+    publish_keys(w, 10000, STALLED, HEALTHY);
+    cr_expect(gt(u64, unlisted, 0));
+    cr_expect(eq(u64, keys_of(w)->unlisted, unlisted));
+}
+
 Test(caches, a_new_key_passes_floods_that_do_not_fit) {
     for (unsigned keys = 1; keys <= 100; keys *= 10) {
         struct world *w = ORDERED();
