@@ -74,6 +74,17 @@ Test(leader_caches, many_claims_fit_together_and_spare_a_small_one) {
     cr_expect_gt(partitions[LEADERS - 1].pressure.cache_bytes_max, 2 * MIB);
 }
 
+Test(leader_caches, a_shard_has_what_the_others_leave_but_at_least_its_share) {
+    shard.budget.shards = 16;
+    want(0, 200 * MIB);
+    cr_expect_eq(settle(), 200 * MIB);
+    shard.leader_caches.siblings_bytes = 200 * MIB;
+    cr_expect_leq(settle(), 100 * MIB);
+    shard.leader_caches.siblings_bytes = 400 * MIB;
+    cr_expect_geq(settle(), 300 * MIB / 16 * 3 / 4);
+    cr_expect_leq(settle(), 300 * MIB / 16);
+}
+
 Test(leader_caches, a_closed_partition_leaves_its_room_to_others) {
     want(0, 250 * MIB);
     want(1, 250 * MIB);

@@ -275,6 +275,7 @@ void budget_send(struct shard *s, struct peer *p, bool receiving) {
     m.receiving = receiving;
     m.backlog_bytes = p->sibling ? r->backlog_bytes : 0;
     m.transit_bytes = p->sibling ? r->transit_bytes : 0;
+    m.granted_bytes = p->sibling ? r->granted_bytes : 0;
     m.shared_bytes = p->sibling ? r->shared_bytes : 0;
     m.promised_bytes = p->sibling ? r->copies.promised_bytes : 0;
     m.waiting_bytes = p->sibling ? r->copies.waiting_bytes : 0;
@@ -303,12 +304,14 @@ void budget_received(struct shard *s, struct peer *p, const Mr__DiskState *m) {
             .behind = m->behind,
             .copies = {m->promised_bytes, m->outdated_bytes, m->waiting_bytes, m->used_bytes},
             .disk_busy = m->disk_busy,
+            .granted_bytes = m->granted_bytes,
             .shared_bytes = m->shared_bytes,
             .backlog_bytes = m->backlog_bytes,
             .transit_bytes = m->transit_bytes};
     b->full_peers = b->full_peers - is_full(&before) + is_full(&now);
     b->siblings_backlog_bytes = b->siblings_backlog_bytes - before.backlog_bytes + now.backlog_bytes;
     b->siblings_transit_bytes = b->siblings_transit_bytes - before.transit_bytes + now.transit_bytes;
+    s->leader_caches.siblings_bytes += now.granted_bytes - before.granted_bytes;
     b->siblings_shared_bytes += now.shared_bytes - before.shared_bytes;
     s->logs.siblings_room.promised_bytes += now.copies.promised_bytes - before.copies.promised_bytes;
     s->logs.siblings_room.waiting_bytes += now.copies.waiting_bytes - before.copies.waiting_bytes;
@@ -361,6 +364,13 @@ static bool differs(uint64_t a, uint64_t b, uint64_t by) {
     return (a > b ? a - b : b - a) > by;
 }
 
+static bool memory_differs(const struct budget *b, const struct resources *now, const struct resources *sent) {
+    uint64_t step = b->backlog_limit / REPORT_STEPS / b->shards;
+    return differs(now->backlog_bytes, sent->backlog_bytes, step) ||
+           differs(now->granted_bytes, sent->granted_bytes, step) ||
+           differs(now->transit_bytes, sent->transit_bytes, b->transit_limit / 2 / b->shards);
+}
+
 static bool copies_differ(const struct copy_room *a, const struct copy_room *b) {
     return differs(a->promised_bytes, b->promised_bytes, a->promised_bytes / COPY_REPORT_PART) ||
            differs(a->waiting_bytes, b->waiting_bytes, a->waiting_bytes / COPY_REPORT_PART) ||
@@ -402,6 +412,7 @@ void budget_turn(struct shard *s) {
                             .history_full = histories_are_full(s),
                             .behind = unwritten > transit_room(b) / (before.behind ? 2 : 1),
                             .copies = room_to_report(s),
+                            .granted_bytes = s->leader_caches.granted_bytes,
                             .shared_bytes = journal_shared(s->journal),
                             .disk_busy = disk_is_busy(b, unwritten),
                             .backlog_bytes = b->backlog_bytes,
@@ -411,10 +422,7 @@ void budget_turn(struct shard *s) {
     to_all |= now.disk_busy != before.disk_busy;
     to_all |= now.clear_room != before.clear_room;
     to_all |= now.clear_memory != before.clear_memory || now.clear_history != before.clear_history;
-    bool to_siblings =
-        b->shards > 1 &&
-        (differs(now.backlog_bytes, before.backlog_bytes, b->backlog_limit / REPORT_STEPS / b->shards) ||
-         differs(now.transit_bytes, before.transit_bytes, b->transit_limit / 2 / b->shards));
+    bool to_siblings = b->shards > 1 && memory_differs(b, &now, &before);
     to_siblings |= copies_differ(&now.copies, &before.copies);
     to_siblings |= shared_bytes_differ(s, now.shared_bytes, before.shared_bytes);
     to_all |= s->shares.tell_all || s->aside_room.tell_all;

@@ -41,7 +41,8 @@ struct resources {
     bool behind;       /* too many bytes wait for its disk */
     bool disk_busy;    /* fewer do: only copies slow down */
     uint64_t backlog_bytes, transit_bytes;
-    uint64_t shared_bytes; /* see journal_shared */
+    uint64_t granted_bytes; /* to its leaders' caches */
+    uint64_t shared_bytes;  /* see journal_shared */
     struct copy_room copies;
 };
 

@@ -23,7 +23,9 @@ static uint64_t room_bytes(const struct shard *s) {
     if (!b->limit)
         return UINT64_MAX;
     uint64_t unused = saturating_sub(b->backlog_limit, budget_node_backlog(b));
-    return MAX(unused / b->shards * BORROWED_PERCENT / 100, b->cache_limit / LEAST_PART);
+    uint64_t of_node = unused * BORROWED_PERCENT / 100;
+    uint64_t share = MAX(of_node / b->shards, b->cache_limit / LEAST_PART);
+    return MAX(saturating_sub(of_node, s->leader_caches.siblings_bytes), share);
 }
 
 uint64_t leader_caches_free_bytes(const struct shard *s) {

@@ -4,6 +4,7 @@
  * backlog does not use, and give it back as the backlog grows. They count in no limit that refuses a publish,
  * so also in no virtual host's share.
  *
+ * A shard has the room that the other shards leave, but at least an equal share.
  * Each leader claims what its caches want. If the claims do not fit, caches_level cuts the largest ones.
  */
 #ifndef MAILROOM_SHARD_LEADER_CACHES_H
@@ -25,6 +26,7 @@ struct leader_caches {
     uint64_t fixed_room_bytes; /* set by the simulator; 0: the room follows the backlog */
     struct hosted_partition *claimants;
     uint64_t granted_bytes;
+    uint64_t siblings_bytes; /* what the node's other shards have granted */
     uint64_t level_bytes; /* no claim gets more; 0: all claims fit */
     bool has_news;        /* a leader may not know its grant */
 };

@@ -140,8 +140,8 @@ size_t read_cache_bytes(const struct shard *s) {
  * share of the memory that the backlog and the leaders' caches leave, up to the cache of a whole node. */
 static size_t room_of(const struct shard *s) {
     const struct budget *b = &s->budget;
-    uint64_t share = saturating_sub(b->backlog_limit, budget_node_backlog(b)) / b->shards;
-    uint64_t unused = saturating_sub(share, s->leader_caches.granted_bytes);
+    uint64_t used = budget_node_backlog(b) + s->leader_caches.granted_bytes + s->leader_caches.siblings_bytes;
+    uint64_t unused = saturating_sub(b->backlog_limit, used) / b->shards;
     return MAX(b->cache_limit, MIN(unused, b->cache_limit * b->shards));
 }
 
