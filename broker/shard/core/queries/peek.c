@@ -447,14 +447,14 @@ void peek_begin(struct shard_link *l, struct hosted_partition *h, struct peek *p
     struct consumer_id owner = {{0}};
     const struct wanted_batch *w;
     const struct peek *other;
-    size_t reading, unconfirmed;
+    size_t reading, unconfirmed, places = p->gives_way ? PEEKS_MAX / 4 : PEEKS_MAX;
     DL_COUNT(l->shard->wanted, w, reading);
     DL_COUNT(l->shard->peeks, other, unconfirmed);
     if (owner_id.len == sizeof owner.bytes)
         memcpy(owner.bytes, owner_id.data, sizeof owner.bytes);
     enum err code = !h                                               ? ERR_NOT_LEADER
                     : !mailbox_admits(h->partition->mailbox, &owner) ? ERR_DENIED
-                    : reading + unconfirmed >= PEEKS_MAX             ? ERR_BUSY
+                    : reading + unconfirmed >= places                ? ERR_BUSY
                                                                      : ERR_OK;
     bool seals = p->what.backup && p->what.step == MR__HOLD_STEP__HOLD_SEAL;
     bool needs_majority = p->what.messages || seals;

@@ -16,6 +16,8 @@ struct peek {
     struct mailbox_peeked run;
     usec_t skew;               /* see mailbox_skew */
     bool unverified;           /* of the run's batch */
+    /* The first page of a cancel. Programs send many at once, and all would time out if they took turns. */
+    bool gives_way;
     bool reads_ahead;          /* the latest batch was small, so the next ones are read together */
     struct due from;           /* within the run; the time of a message with an offset is 0 */
     Mr__PeekedMessage **found; /* in order; each is a struct found */

@@ -210,6 +210,7 @@ void search_begin(struct shard_link *l, struct hosted_partition *h, struct peek 
     s->removes = removal;
     s->cancels = removal && removal->cancel;
     s->what->scheduled |= s->cancels;
+    p->gives_way = s->cancels && !what->from;
     s->expires = removal ? removal->expires : 0;
     s->at = *NEW(search_place, .next = what->from ? what->from->next : 0,
                  .position = what->from ? what->from->position : 0);
