@@ -9,7 +9,8 @@ static void verify_indexes(const struct replica *r) {
     CHECK(log->base_index <= log->last_index && r->verified <= log->last_index);
     /* Only damage takes committed entries away. */
     CHECK(r->commit <= log->last_index || broken(r));
-    /* An entry that can be applied waits only for its read, for the next tick, or for a snapshot that replaces it. */
+    /* An entry that can be applied waits only for its read, for the next tick, or for a snapshot that
+     * replaces it. */
     bool can_apply = r->applied < r->commit && r->applied < r->apply_until;
     if (can_apply && is_whole(r))
         CHECK(r->fetch_from || r->apply_rests || r->snapshot_receive.installing);

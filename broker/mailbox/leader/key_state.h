@@ -69,10 +69,10 @@ struct keys {
     size_t held_bytes; /* the part that keys under way need. The rest is the cache */
     /* the cache */
     size_t fill_bytes; /* the scan fills it up to this size; SIZE_MAX: there is no limit */
-    /* The claim before the queues became void, until the scan is complete. Otherwise a neighbour would grow into
-     * the room, be too large when this cache is back, and start again in its turn. */
+    /* The claim before the queues became void, until the scan is complete. Otherwise a neighbour would grow
+     * into the room, be too large when this cache is back, and start again in its turn. */
     size_t claimed_bytes;
-    usec_t rescan_at;  /* starved keys wait until then */
+    usec_t rescan_at; /* starved keys wait until then */
     struct heap_node timer;
     /* the sweep */
     uint32_t version;

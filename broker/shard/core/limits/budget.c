@@ -364,7 +364,8 @@ static bool differs(uint64_t a, uint64_t b, uint64_t by) {
     return (a > b ? a - b : b - a) > by;
 }
 
-static bool memory_differs(const struct budget *b, const struct resources *now, const struct resources *sent) {
+static bool memory_differs(const struct budget *b, const struct resources *now,
+                           const struct resources *sent) {
     uint64_t step = b->backlog_limit / REPORT_STEPS / b->shards;
     return differs(now->backlog_bytes, sent->backlog_bytes, step) ||
            differs(now->granted_bytes, sent->granted_bytes, step) ||

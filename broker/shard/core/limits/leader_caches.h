@@ -27,8 +27,8 @@ struct leader_caches {
     struct hosted_partition *claimants;
     uint64_t granted_bytes;
     uint64_t siblings_bytes; /* what the node's other shards have granted */
-    uint64_t level_bytes; /* no claim gets more; 0: all claims fit */
-    bool has_news;        /* a leader may not know its grant */
+    uint64_t level_bytes;    /* no claim gets more; 0: all claims fit */
+    bool has_news;           /* a leader may not know its grant */
 };
 
 /* Renews the partition's claim: before and after each pump, and when the partition is closed. Returns the

@@ -14,8 +14,8 @@ struct peek {
     Mr__MailboxPeek what; /* without its strings */
     char subscription[NAME_BYTES_MAX + 1];
     struct mailbox_peeked run;
-    usec_t skew;               /* see mailbox_skew */
-    bool unverified;           /* of the run's batch */
+    usec_t skew;     /* see mailbox_skew */
+    bool unverified; /* of the run's batch */
     /* The first page of a cancel. Programs send many at once, and all would time out if they took turns. */
     bool gives_way;
     bool reads_ahead;          /* the latest batch was small, so the next ones are read together */
