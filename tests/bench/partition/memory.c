@@ -46,9 +46,11 @@ void memory_own_pages(void) {
     CHECK(maps);
     while (fgets(line, sizeof line, maps)) {
         void *from, *to;
-        if (!strstr(line, " rw-p ") || sscanf(line, "%p-%p", &from, &to) != 2 || is_apart((uintptr_t)from))
+        if (!strstr(line, " rw-p ") || sscanf(line, "%p-%p", &from, &to) != 2)
             continue;
-        CHECK(madvise(from, (size_t)((char *)to - (char *)from), MADV_POPULATE_WRITE) == 0);
+        size_t bytes = (size_t)((char *)to - (char *)from);
+        if (bytes < REGION_BYTES)
+            CHECK(madvise(from, bytes, MADV_POPULATE_WRITE) == 0);
     }
     fclose(maps);
 }
