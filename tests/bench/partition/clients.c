@@ -331,7 +331,7 @@ static void on_frame(uint16_t type, const void *message) {
              .request = ((const Mr__ForwardPublish *)message)->request);
 }
 
-void clients_open(uint64_t memory_bytes) {
+void clients_open(unsigned part) {
     struct mailbox_settings *s = &definition.settings;
     consumers = memory_apart(CONSUMERS_MAX, sizeof *consumers);
     settings_default(s);
@@ -340,7 +340,7 @@ void clients_open(uint64_t memory_bytes) {
     definition.epoch = 1;
     definition.count = 1;
     name_copy(definition.subscriptions[0].name, "default");
-    host_open(on_frame, memory_bytes);
+    host_open(on_frame, part);
     TELL(CONTROLLER, LEVEL, level, .level = mailroom_level);
     TELL(CONTROLLER, LEAD, lead, .term = 1);
 }

@@ -26,7 +26,7 @@ struct definition {
 extern struct definition definition;
 
 /* Opens the host, and gives the definition the settings of a new mailbox. */
-void clients_open(uint64_t memory_bytes);
+void clients_open(unsigned part);
 void add_subscription(enum subscription_from from, uint64_t value);
 /* Sends the definition, and waits for the shard. */
 void define(void);

@@ -19,7 +19,11 @@
 #include "shard/core/events/losses.h"
 #include "tests/unit/journal/rig.h"
 
-enum { SEGMENT_BYTES = 64 << 20, FAILURE_TIMEOUT_US = 1500000 }; /* a node's defaults */
+enum {
+    MEMORY_BYTES = 1 << 30,
+    SEGMENT_BYTES = 64 << 20,
+    FAILURE_TIMEOUT_US = 1500000
+}; /* a node's defaults */
 enum { TURN_US_MIN = 100, QUIET_US = 150000, SOON_US = 5000, SAMPLE_US = 10000 };
 #define WALL_OFFSET (1800000000 * USEC_S)
 
@@ -312,12 +316,20 @@ usec_t host_wall(void) {
 
 /* ---- the rest of host.h ---- */
 
-void host_open(host_receiver *receiver, uint64_t memory_bytes) {
+static void set_budget(unsigned part) {
+    struct budget *b = &shard.budget;
+    budget_set(b, MEMORY_BYTES, 1);
+    b->backlog_limit /= part;
+    b->ample_bytes /= part;
+    b->cache_limit /= part;
+}
+
+void host_open(host_receiver *receiver, unsigned part) {
     receive = receiver;
-    memory_keep(memory_bytes);
+    memory_keep(MEMORY_BYTES);
     large_defer(true);
     rig_new(&rig);
-    rig.options.segment_bytes = SEGMENT_BYTES;
+    rig.options.segment_bytes = SEGMENT_BYTES / part / MIB * MIB;
     rig.options.batch_type = ENTRY_BATCH;
     rig.options.saved_type = ENTRY_SAVED;
     CHECK(rig_open(&rig) == ERR_OK);
@@ -327,7 +339,7 @@ void host_open(host_receiver *receiver, uint64_t memory_bytes) {
                            .crashes_max = 3,
                            .next_request = 1,
                            .exchanges_known = true};
-    budget_set(&shard.budget, memory_bytes, 1);
+    set_budget(part);
     shard_use_level(&shard, mailroom_level);
     shard_open(&shard, rig.journal, SELF, rig.recovered.start, 1);
     connect_link(CONTROLLER);

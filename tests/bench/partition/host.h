@@ -20,7 +20,9 @@ struct cost {
 /* Called after a turn, for each frame that the shard has sent. */
 typedef void host_receiver(uint16_t type, const void *message);
 
-void host_open(host_receiver *receiver, uint64_t memory_bytes);
+/* The shard gets 1/part of a node's default memory and segment. With the whole of these, only a large size
+ * would read from its disk, merge batches and reclaim segments, and so seem to grow faster. */
+void host_open(host_receiver *receiver, unsigned part);
 struct shard *host_shard(void);
 usec_t host_wall(void);
 

@@ -20,11 +20,10 @@
 #include "shapes.h"
 
 enum {
-    MEMORY_BYTES = 1 << 30, /* a node's default */
     TURN_GOAL_US = 50000,
     GROWTH_GOAL = 15,
     NOISE_US = 2000, /* the small size counts as at least this much */
-    TRIES = 3,       /* for a row near its goal; other programs can only make it slower */
+    TRIES = 3,       /* of a row that is over a goal, because a machine's speed varies */
     REQUESTS_MAX = 128,
     CHECK_MESSAGES = 100,
     ROW_SECONDS_MAX = 120
@@ -32,13 +31,21 @@ enum {
 
 enum size { SMALL, LARGE, SIZES };
 
-struct result {
+struct trial {
     struct cost cost;
     uint64_t concerned;
     bool has_run;
 };
 
-static struct result (*results)[SIZES]; /* by request; shared with the children */
+/* The best figures of a row's trials. */
+struct result {
+    struct trial large;
+    double growth;
+    bool is_due, has_failed;
+};
+
+static struct trial (*trials)[SIZES]; /* the latest ones, by request; shared with the children */
+static struct result results[REQUESTS_MAX];
 static const char *wanted_shape, *wanted_request;
 static uint64_t messages = 1000000;
 static bool only_checks;
@@ -47,17 +54,8 @@ static bool is_wanted(const char *name, const char *wanted) {
     return !wanted || fnmatch(wanted, name, FNM_EXTMATCH) == 0;
 }
 
-static double growth(const struct result r[SIZES]) {
-    return (double)r[LARGE].cost.total / (double)MAX(r[SMALL].cost.total, NOISE_US);
-}
-
-static bool is_over_goal(const struct result r[SIZES]) {
-    return r[LARGE].cost.longest_turn > TURN_GOAL_US || growth(r) > GROWTH_GOAL;
-}
-
-static bool is_worth_repeating(const struct result r[SIZES]) {
-    bool is_far_over = r[LARGE].cost.longest_turn > 3 * TURN_GOAL_US || growth(r) > 3 * GROWTH_GOAL;
-    return !only_checks && is_over_goal(r) && !is_far_over;
+static bool is_over_goal(const struct result *r) {
+    return !only_checks && (r->large.cost.longest_turn > TURN_GOAL_US || r->growth > GROWTH_GOAL);
 }
 
 /* True in the child. The parent returns when the child has ended. */
@@ -70,7 +68,7 @@ static bool enter_child(void) {
     return child == 0;
 }
 
-static void run_request(const struct row *row, const struct request *request, struct result *best) {
+static void run_request(const struct row *row, const struct request *request, struct trial *out) {
     if (!enter_child())
         return;
     setrlimit(RLIMIT_CPU, &(struct rlimit){ROW_SECONDS_MAX, ROW_SECONDS_MAX});
@@ -79,58 +77,72 @@ static void run_request(const struct row *row, const struct request *request, st
     host_measure_from_here();
     uint64_t concerned = request->run(row);
     host_finish();
-    struct cost cost = host_cost();
-    if (best->has_run) {
-        cost.longest_turn = MIN(cost.longest_turn, best->cost.longest_turn);
-        cost.total = MIN(cost.total, best->cost.total);
-    }
-    *best = (struct result){cost, concerned, true};
+    *out = (struct trial){host_cost(), concerned, true};
     _exit(0);
 }
 
 static void run_size(const struct shape *shape, enum size size) {
     if (!enter_child())
         return;
-    /* The memory shrinks too. Otherwise, only the large size would read from its disk, and merge batches. */
     unsigned part = size == LARGE ? 1 : 10;
-    const struct row row = {shape, messages / part, MEMORY_BYTES / part};
+    const struct row row = {shape, messages / part, part};
     shape_build(&row);
-    for (size_t i = 0; requests[i].name; i++) {
-        if (!is_wanted(requests[i].name, wanted_request))
-            continue;
-        run_request(&row, &requests[i], &results[i][size]);
-        for (int tries = 1; tries < TRIES && is_worth_repeating(results[i]); tries++)
-            run_request(&row, &requests[i], &results[i][size]);
-    }
+    for (size_t i = 0; requests[i].name; i++)
+        if (results[i].is_due)
+            run_request(&row, &requests[i], &trials[i][size]);
     _exit(0);
 }
 
+static void add_trial(struct result *r, const struct trial t[SIZES]) {
+    double growth = (double)t[LARGE].cost.total / (double)MAX(t[SMALL].cost.total, NOISE_US);
+    bool is_first = !r->large.has_run;
+    r->has_failed = !t[LARGE].has_run || !(t[SMALL].has_run || only_checks);
+    r->growth = is_first ? growth : MIN(r->growth, growth);
+    if (is_first || t[LARGE].cost.longest_turn < r->large.cost.longest_turn)
+        r->large = t[LARGE];
+    r->is_due = !r->has_failed && is_over_goal(r);
+}
+
+/* Runs the rows that are due. False: none is due afterwards. */
+static bool run_trials(const struct shape *shape) {
+    bool any_is_due = false;
+    memset(trials, 0, REQUESTS_MAX * sizeof *trials);
+    if (!only_checks)
+        run_size(shape, SMALL);
+    run_size(shape, LARGE);
+    for (size_t i = 0; requests[i].name; i++) {
+        if (results[i].is_due)
+            add_trial(&results[i], trials[i]);
+        any_is_due |= results[i].is_due;
+    }
+    return any_is_due;
+}
+
 /* False: the row has failed, or is over a goal. */
-static bool report(const char *shape, const char *request, const struct result r[SIZES]) {
-    const struct cost *cost = &r[LARGE].cost;
-    if (!r[LARGE].has_run || !(only_checks || r[SMALL].has_run)) {
+static bool report(const char *shape, const char *request, const struct result *r) {
+    const struct cost *cost = &r->large.cost;
+    if (r->has_failed) {
         fprintf(stderr, "%-21s %-23s FAILED\n", shape, request);
         return false;
     }
-    if (only_checks)
-        return true;
-    printf("%-21s %-23s %9" PRIu64 " %8.1f %9.1f %7.1f %13.1f%s\n", shape, request, r[LARGE].concerned,
-           (double)cost->longest_turn / USEC_MS, (double)cost->total / USEC_MS, growth(r),
-           (double)cost->uncounted_bytes / MIB, is_over_goal(r) ? "  OVER" : "");
+    if (!only_checks)
+        printf("%-21s %-23s %9" PRIu64 " %8.1f %9.1f %7.1f %13.1f%s\n", shape, request, r->large.concerned,
+               (double)cost->longest_turn / USEC_MS, (double)cost->total / USEC_MS, r->growth,
+               (double)cost->uncounted_bytes / MIB, is_over_goal(r) ? "  OVER" : "");
     return !is_over_goal(r);
 }
 
 /* Returns the number of rows that have failed, or are over a goal. */
 static unsigned run_shape(const struct shape *shape, unsigned *rows) {
     unsigned bad = 0;
-    memset(results, 0, REQUESTS_MAX * sizeof *results);
-    if (!only_checks)
-        run_size(shape, SMALL);
-    run_size(shape, LARGE);
+    for (size_t i = 0; requests[i].name; i++)
+        results[i] = (struct result){.is_due = is_wanted(requests[i].name, wanted_request)};
+    for (int tries = 0; tries < TRIES && run_trials(shape); tries++)
+        continue;
     for (size_t i = 0; requests[i].name; i++) {
         if (!is_wanted(requests[i].name, wanted_request))
             continue;
-        bad += !report(shape->name, requests[i].name, results[i]);
+        bad += !report(shape->name, requests[i].name, &results[i]);
         ++*rows;
     }
     return bad;
@@ -166,9 +178,9 @@ int main(int argc, char **argv) {
         fprintf(stderr, "see tests/bench/shapes --help\n");
         return 2;
     }
-    results =
-        mmap(NULL, REQUESTS_MAX * sizeof *results, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
-    CHECK(results != MAP_FAILED);
+    trials =
+        mmap(NULL, REQUESTS_MAX * sizeof *trials, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+    CHECK(trials != MAP_FAILED);
     coverage_begin();
     if (!only_checks)
         printf("%-21s %-23s %9s %8s %9s %7s %13s\n", "shape", "request", "messages", "turn ms", "total ms",

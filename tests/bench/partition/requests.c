@@ -58,7 +58,7 @@ static uint64_t change(void) {
 /* ---- publishers and time ---- */
 
 static uint64_t publish_more(const struct row *row) {
-    uint64_t stored = publish(row->shape->form, row->messages / 10);
+    uint64_t stored = publish(row->shape->form, row->messages);
     end_producer();
     return stored;
 }

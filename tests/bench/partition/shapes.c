@@ -52,7 +52,7 @@ const struct shape shapes[] = {
 
 void shape_build(const struct row *row) {
     const struct shape *shape = row->shape;
-    clients_open(row->memory_bytes);
+    clients_open(row->part);
     if (shape->configure)
         shape->configure();
     define();

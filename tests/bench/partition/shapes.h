@@ -14,7 +14,8 @@ struct shape {
 
 struct row {
     const struct shape *shape;
-    uint64_t messages, memory_bytes;
+    uint64_t messages;
+    unsigned part; /* see host_open */
 };
 
 struct request {
