@@ -5,7 +5,7 @@
 #include "mailbox/leader/layer.h"
 
 enum { TURN_RANGES_MAX = 16384, TURN_STEPS_MAX = 4096, MIXED_BATCH_COST = 4 };
-enum { RANGE_COST = 2 }; /* in batches */
+enum { RANGE_COST = 4 }; /* in batches */
 
 struct dispatcher *dispatcher_at(const struct mailbox *m, usec_t now, struct mailbox_effects *fx) {
     struct dispatcher *d = m->dispatcher;

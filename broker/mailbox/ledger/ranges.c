@@ -80,7 +80,12 @@ void ranges_free(struct ranges *s) {
 }
 
 static uint64_t chunk_end(const struct ranges *s, size_t chunk) {
-    return s->chunks[chunk].items[s->chunks[chunk].count - 1].end;
+    return s->chunks[chunk].end;
+}
+
+/* After a change of the chunk's items, of which there must be one. */
+static void note_end(struct range_chunk *c) {
+    c->end = c->items[c->count - 1].end;
 }
 
 /* Some chunk must end above the offset. */
@@ -155,6 +160,7 @@ static struct range *range_before(const struct ranges *s, struct place *p) {
 static void write_at(struct ranges *s, struct place p, struct range r) {
     chunk_to_change(s, p.chunk)->items[p.item] = r;
     s->chunks[p.chunk].kinds |= (uint64_t)1 << (r.value.a & 63);
+    note_end(&s->chunks[p.chunk]);
 }
 
 /* Inserts r before p; returns its position. */
@@ -171,6 +177,8 @@ static struct place insert_at(struct ranges *s, struct place p, struct range r) 
         *high = (struct range_chunk){
             .count = RANGES_CHUNK_MAX - low->count, .capacity = RANGES_CHUNK_MAX, .kinds = low->kinds};
         items_renew(high, &low->items[low->count]);
+        note_end(low);
+        note_end(high);
         if (p.item > low->count)
             p = (struct place){p.chunk + 1, p.item - low->count};
     }
@@ -204,6 +212,7 @@ static void remove_at(struct ranges *s, struct place p, size_t count) {
         if (c->count == 0) {
             chunk_remove(s, p.chunk);
         } else if (p.item == c->count) {
+            note_end(c);
             p = (struct place){p.chunk + 1, 0};
         }
     }
@@ -261,11 +270,11 @@ static void replace(struct ranges *s, uint64_t first, uint64_t end, const struct
 /* The common case of a map that grows in order. False: the range needs more than the next free item. */
 static bool append(struct ranges *s, struct range r) {
     struct range_chunk *c = s->count ? &s->chunks[s->count - 1] : NULL;
-    if (!c || c->front + c->count == c->capacity || r.first <= c->items[c->count - 1].end)
+    if (!c || c->front + c->count == c->capacity || r.first <= c->end)
         return false;
     bulk_mark();
-    write_at(s, (struct place){s->count - 1, c->count}, r);
-    c->count++;
+    chunk_to_change(s, s->count - 1)->count++;
+    write_at(s, (struct place){s->count - 1, c->count - 1u}, r);
     s->items++;
     s->total += r.end - r.first;
     return true;
@@ -358,9 +367,9 @@ size_t ranges_memory(const struct ranges *s) {
 /* ---- whole maps ---- */
 
 struct walk { /* through a map, in order */
+    const struct range *range; /* NULL: the walk has ended */
     struct range_chunk *chunk, *chunks_end;
-    const struct range *range; /* NULL: at the end */
-    bool consumes;             /* frees each chunk that it has passed */
+    bool consumes; /* frees each chunk that it has passed */
 };
 
 struct stretch {
@@ -371,18 +380,23 @@ struct stretch {
 static struct walk walk_of(const struct ranges *s, bool consumes) {
     if (!s->count)
         return (struct walk){0};
-    return (struct walk){s->chunks, s->chunks + s->count, s->chunks->items, consumes};
+    struct range_chunk *c = s->chunks;
+    return (struct walk){c->items, c, c + s->count, consumes};
+}
+
+static void pass_chunks(struct walk *w, uint64_t offset) {
+    for (; w->chunk < w->chunks_end && w->chunk->end <= offset; w->chunk++) {
+        bulk_mark();
+        if (w->consumes)
+            items_drop(w->chunk);
+    }
+    w->range = w->chunk < w->chunks_end ? w->chunk->items : NULL;
 }
 
 /* The range or gap at this offset, which must not be below the previous one. */
 static inline struct stretch walk_to(struct walk *w, uint64_t offset) {
-    while (w->range && w->chunk->items[w->chunk->count - 1].end <= offset) {
-        bulk_mark();
-        if (w->consumes)
-            items_drop(w->chunk);
-        w->chunk++;
-        w->range = w->chunk < w->chunks_end ? w->chunk->items : NULL;
-    }
+    if (w->range && w->chunk->end <= offset)
+        pass_chunks(w, offset);
     if (!w->range)
         return (struct stretch){UINT64_MAX, NULL};
     while (w->range->end <= offset)
@@ -392,26 +406,39 @@ static inline struct stretch walk_to(struct walk *w, uint64_t offset) {
     return (struct stretch){w->range->end, &w->range->value};
 }
 
-/* Adds a range above all others to a map that has only been built by this function. */
-static inline void build(struct ranges *s, uint64_t first, uint64_t end, const struct range_value *value) {
-    struct range_chunk *c = s->count ? &s->chunks[s->count - 1] : NULL;
-    struct range *last = c ? &c->items[c->count - 1] : NULL;
-    s->total += end - first;
+struct builder { /* collects the ranges of a new map, in order */
+    struct ranges map;
+    struct range items[RANGES_CHUNK_MAX]; /* of its next chunk */
+    size_t count;
+};
+
+static void build_chunk(struct builder *b) {
+    struct ranges *s = &b->map;
+    chunk_insert(s, s->count);
+    struct range_chunk *c = &s->chunks[s->count - 1];
+    c->count = (uint16_t)b->count;
+    c->capacity = s->count > 1 ? RANGES_CHUNK_MAX : RANGES_CHUNK_MIN;
+    while (c->capacity < c->count)
+        c->capacity *= 2;
+    items_renew(c, b->items);
+    note_end(c);
+    for (const struct range *r = b->items; r < b->items + b->count; r++) {
+        s->total += r->end - r->first;
+        c->kinds |= (uint64_t)1 << (r->value.a & 63);
+    }
+    s->items += b->count;
+    b->count = 0;
+}
+
+static inline void build(struct builder *b, uint64_t first, uint64_t end, const struct range_value *value) {
+    struct range *last = b->count ? &b->items[b->count - 1] : NULL;
     if (last && last->end == first && value_equal(last->value, *value)) {
         last->end = end;
         return;
     }
-    if (!c || c->count == RANGES_CHUNK_MAX) {
-        chunk_insert(s, s->count);
-        c = &s->chunks[s->count - 1];
-    }
-    if (c->count == c->capacity) {
-        c->capacity = s->count > 1 ? RANGES_CHUNK_MAX : MAX(2 * c->capacity, RANGES_CHUNK_MIN);
-        items_renew(c, c->items);
-    }
-    c->items[c->count++] = (struct range){first, end, *value};
-    c->kinds |= (uint64_t)1 << (value->a & 63);
-    s->items++;
+    if (b->count == RANGES_CHUNK_MAX)
+        build_chunk(b);
+    b->items[b->count++] = (struct range){first, end, *value};
 }
 
 enum combination { KEEP, CLEAR, SET };
@@ -420,7 +447,9 @@ enum combination { KEEP, CLEAR, SET };
 static void combine(struct ranges *s, const struct ranges *other, enum combination how,
                     const struct range_value *value) {
     struct walk own = walk_of(s, true), others = walk_of(other, false);
-    struct ranges out = {0};
+    struct builder out;
+    out.map = (struct ranges){0};
+    out.count = 0;
     for (uint64_t at = 0, end; at < UINT64_MAX; at = end) {
         struct stretch mine = walk_to(&own, at), theirs = walk_to(&others, at);
         end = how == SET || mine.value ? MIN(mine.end, theirs.end) : mine.end;
@@ -432,7 +461,9 @@ static void combine(struct ranges *s, const struct ranges *other, enum combinati
     walk_to(&own, UINT64_MAX);
     if (s->chunks)
         free(s->chunks - s->front);
-    *s = out;
+    if (out.count)
+        build_chunk(&out);
+    *s = out.map;
 }
 
 static bool is_much_smaller(const struct ranges *s, const struct ranges *than) {

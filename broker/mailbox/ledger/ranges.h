@@ -28,6 +28,7 @@ struct range_chunk {
     struct range *items;
     uint16_t count, capacity;
     uint16_t front; /* unused items before `items`, so that removing the first ones moves no others */
+    uint64_t end;   /* of its last item, so that a search reads no other chunk's items */
     uint64_t kinds; /* for ranges_find: bit n is set if an item may have value.a == n */
 };
 

@@ -117,9 +117,17 @@ static void forget_dead(struct partition *p) {
 }
 
 /* A purge can end millions of batches: too many for one turn. */
-static void on_dead_batches(struct partition *p, const uint64_t *indexes, size_t count) {
+static void on_dead_batches(struct partition *p, struct mailbox_effect *e) {
+    uint64_t *indexes = e->dead_batches.indexes;
+    size_t count = e->dead_batches.count;
     if (count <= DEAD_PER_TURN) {
         tell_dead(p, indexes, count);
+        return;
+    }
+    if (!p->dead) {
+        p->dead = indexes;
+        p->dead_count = p->dead_capacity = count;
+        e->dead_batches.indexes = NULL;
         return;
     }
     xgrow(&p->dead, &p->dead_capacity, p->dead_count + count, sizeof *p->dead);
@@ -133,9 +141,9 @@ static bool run_mailbox(struct partition *p, usec_t now) {
     bool any = fx.count > 0;
     p->mailbox_effects = (struct mailbox_effects){0};
     for (size_t i = 0; i < fx.count; i++) {
-        const struct mailbox_effect *e = &fx.items[i];
+        struct mailbox_effect *e = &fx.items[i];
         if (e->type == MAILBOX_DEAD_BATCHES) {
-            on_dead_batches(p, e->dead_batches.indexes, e->dead_batches.count);
+            on_dead_batches(p, e);
             continue;
         }
         if (e->type != MAILBOX_PROPOSE) {
