@@ -10,11 +10,14 @@ from harness import until
 from small_disks import MIB
 
 SIZE = 100000
+UNDER_WAY_BYTES = 4 * MIB
 
 
 class Shortage(Steps):
     def fail_jobs(self, host, queue, count, size=10):
-        """Publishes jobs in batches of their own, rejects them, and waits until they have left their mailbox."""
+        """Publishes jobs in batches of their own, rejects them, and waits until they have left their mailbox.
+
+        Letters that lag behind are a backlog, which may fill a small disk. So only a few are under way at a time."""
         mailbox = queue if host == '/' else f'vh.{host}.{queue}'
         dead = self.count(mailbox, 'dead')
         node = self.cluster.running()[0]
@@ -24,7 +27,12 @@ class Shortage(Steps):
             for number in range(dead, dead + count):
                 channel.basic_publish('', queue, str(number).zfill(size))
                 channel.basic_reject(until(lambda: channel.basic_get(queue)[0]).delivery_tag, requeue=False)
-        until(lambda: self.count(mailbox, 'dead') == dead + count, 'the letters')
+                if (number + 1) % max(UNDER_WAY_BYTES // size, 1) == 0:
+                    self.await_letters(mailbox, number + 1)
+        self.await_letters(mailbox, dead + count)
+
+    def await_letters(self, mailbox, dead):
+        until(lambda: self.count(mailbox, 'dead') == dead, f'{dead} letters')
 
     def letters(self, mailbox):
         return self.count(f'{mailbox}.aside', 'ready')
