@@ -132,14 +132,26 @@ static bool add_siblings(const struct shard *s, struct disk_use *sum) {
     return measuring >= MAX(shards, s->budget.shards);
 }
 
+/* The asides' first size becomes their ceiling. Sums are renewed at the end of a turn, so they still lack the
+ * entries with which the replicas have just caught up. */
+static void start_measuring(struct shard *s) {
+    s->aside_room.has_started = true;
+    for (struct hosted_partition *h = s->partitions; h; h = h->hh.next) {
+        budget_count(h);
+        shedding_count(h);
+    }
+}
+
 /* Returns whether the sums of the node are complete. Without asides, the shards measure nothing. */
 static bool sum_disk(struct shard *s, struct disk_use *node) {
     struct aside_room *all = &s->aside_room;
-    struct disk_use own = {.aside_bytes = s->shedding.bytes};
-    *node = own;
+    *node = (struct disk_use){0};
     bool is_complete = add_siblings(s, node);
-    if (node->aside_bytes && !all->has_started)
-        all->has_started = shard_caught_up(s);
+    bool has_asides = node->aside_bytes || s->shedding.bytes;
+    if (has_asides && !all->has_started && shard_caught_up(s))
+        start_measuring(s);
+    struct disk_use own = {.aside_bytes = s->shedding.bytes};
+    node->aside_bytes += own.aside_bytes;
     if (node->aside_bytes && all->has_started) {
         struct journal_statistics journal;
         journal_statistics(s->journal, &journal);
