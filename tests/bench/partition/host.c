@@ -19,11 +19,11 @@
 #include "shard/core/events/losses.h"
 #include "tests/unit/journal/rig.h"
 
-enum {
-    MEMORY_BYTES = 1 << 30,
-    SEGMENT_BYTES = 64 << 20,
-    FAILURE_TIMEOUT_US = 1500000
-}; /* a node's defaults */
+enum { MEMORY_BYTES = 1 << 30, FAILURE_TIMEOUT_US = 1500000 }; /* a node's defaults */
+/* Near the default of 64 MiB, with a tenth that is a valid size too. Both sizes of a row then fill the same
+ * number of segments. Otherwise only one of them may have a segment to compact, which would look like growth.
+ */
+enum { SEGMENT_BYTES = 60 << 20 };
 enum { TURN_US_MIN = 100, QUIET_US = 150000, SOON_US = 5000, SAMPLE_US = 10000 };
 #define WALL_OFFSET (1800000000 * USEC_S)
 
@@ -329,7 +329,7 @@ void host_open(host_receiver *receiver, unsigned part) {
     memory_keep(MEMORY_BYTES);
     large_defer(true);
     rig_new(&rig);
-    rig.options.segment_bytes = SEGMENT_BYTES / part / MIB * MIB;
+    rig.options.segment_bytes = SEGMENT_BYTES / part;
     rig.options.batch_type = ENTRY_BATCH;
     rig.options.saved_type = ENTRY_SAVED;
     CHECK(rig_open(&rig) == ERR_OK);
