@@ -167,6 +167,7 @@ STORY(caches, keys_that_wait_for_a_retry_leave_room_for_the_others, ORDERED()) {
     publish_keys(w, 10000, STALLED, HEALTHY);
     cr_expect(gt(u64, unlisted, 0));
     cr_expect(eq(u64, keys_of(w)->unlisted, unlisted));
+    cr_expect(eq(u64, keys_of(w)->waiting, 200000 + 10000), "the scan has reached every healthy message");
 }
 
 Test(caches, a_new_key_passes_floods_that_do_not_fit) {
