@@ -50,6 +50,10 @@ static void on_session_ended(struct session *s) {
     requests_session_ended(s);
 }
 
+static bool lacks_leader(const struct session *s) {
+    return publish_lacks_leader(s) || consume_lacks_leader(s);
+}
+
 #define X(name, number, message, lower) [FRAME_##name] = on_##lower,
 const struct gateway_handlers gateway_handlers = {
     .from_client = {[FRAME_PING] = on_client_ping, [FRAME_PONG] = on_client_pong, FRAMES_FROM_CLIENT(X)},
@@ -83,6 +87,7 @@ const struct gateway_handlers gateway_handlers = {
     .session_ended = on_session_ended,
     .last_session_ended = gateway_last_session_ended,
     .has_consumers = consume_has_consumers,
+    .lacks_leader = lacks_leader,
     .has_requests = requests_in_progress,
 };
 #undef X

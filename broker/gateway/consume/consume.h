@@ -31,6 +31,7 @@ void consume_session_ended(struct session *s);
 /* An operator closes the session, so leaders will be told that the end of its consumers was planned. */
 void consume_plan_end(struct session *s);
 bool consume_has_consumers(const struct session *s);
+bool consume_lacks_leader(const struct session *s); /* for a partition of one of the session's consumers */
 /* Adds the session's counts of consumers and deliveries. */
 void consume_describe(const struct session *s, Mr__Connection *out);
 void consume_pause(struct session *s, bool paused);

@@ -55,6 +55,16 @@ bool consume_has_consumers(const struct session *s) {
     return s->consume->consumers != NULL;
 }
 
+bool consume_lacks_leader(const struct session *s) {
+    for (const struct consumer *c = s->consume->consumers; c; c = c->hh_handle.next) {
+        const struct map_mailbox *box = map_find_id(&s->gateway->map, c->group->mailbox);
+        for (size_t i = 0; box && i < box->partition_count; i++)
+            if (box->partitions[i] && !shards_leader(s->gateway, box->partitions[i]))
+                return true;
+    }
+    return false;
+}
+
 void consume_describe(const struct session *s, Mr__Connection *out) {
     out->consumers = HASH_CNT(hh_handle, s->consume->consumers);
     out->delivered = s->consume->delivered;

@@ -68,6 +68,7 @@ struct gateway_handlers {
     void (*session_ended)(struct session *s);
     void (*last_session_ended)(struct gateway *g);
     bool (*has_consumers)(const struct session *s);
+    bool (*lacks_leader)(const struct session *s);
     bool (*has_requests)(const struct session *s);
 };
 

@@ -157,6 +157,11 @@ void inflight_forget(struct inflight_publishes *t, uint64_t owner) {
         inflight_remove(t, o->first);
 }
 
+const struct publish *inflight_of_owner(const struct inflight_publishes *t, uint64_t owner) {
+    const struct publish_owner *o = owner_find(t, owner);
+    return o ? o->first : NULL;
+}
+
 size_t inflight_owner_bytes(const struct inflight_publishes *t, uint64_t owner) {
     const struct publish_owner *o = owner_find(t, owner);
     return o ? o->bodies.bytes : 0;

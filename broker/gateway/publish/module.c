@@ -46,6 +46,17 @@ void publish_session_ended(struct session *s) {
     s->publish = NULL;
 }
 
+bool publish_lacks_leader(const struct session *s) {
+    const struct gateway *g = s->gateway;
+    for (const struct publish *p = inflight_of_owner(&g->publish->inflight, s->number); p;
+         p = p->next_owned) {
+        const struct map_partition *target = map_find_partition(&g->map, p->queue->partition);
+        if (target && !shards_leader(g, target))
+            return true;
+    }
+    return false;
+}
+
 void publish_describe(const struct session *s, Mr__Connection *out) {
     struct map_mailbox *target = map_find_id(&s->gateway->map, s->publish->last_target);
     out->published = s->publish->published;

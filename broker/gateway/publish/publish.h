@@ -29,6 +29,7 @@ size_t publish_memory(const struct gateway *g);
 /* ---- sessions ---- */
 void publish_session_opened(struct session *s);
 void publish_session_ended(struct session *s);
+bool publish_lacks_leader(const struct session *s); /* for one of the session's batches */
 /* Adds what the session has published. `target` points into the map. */
 void publish_describe(const struct session *s, Mr__Connection *out);
 void on_lookup(void *ctx, struct link *link, const void *header, struct body *body);

@@ -80,8 +80,9 @@ struct session_private {
     size_t parked_count, parked_bytes;
 
     /* redirects.c */
-    bool carries_messages; /* the client has published or subscribed */
-    usec_t advised_at;     /* to leave this node; 0: never */
+    bool carries_messages;   /* the client has published or subscribed */
+    usec_t advised_at;       /* to leave this node; 0: never */
+    usec_t leaderless_since; /* while the node has no controller; 0: the last scan found all its leaders */
 
     /* site.c */
     enum { VISIT_NONE, VISIT_CURRENT, VISIT_OUTDATED, VISIT_ENDING } visit;

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Processes wait for storage that is away, but not for a bad sector."""
 import shutil
+import subprocess
 import time
 from pathlib import Path
 
@@ -61,6 +62,29 @@ class Waits(harness.Case):
             storage[other].set()
         self.assertEqual(operator.wait(harness.PATIENCE), 0)
         self.assertEqual(sockets_of(worker), connection)
+
+    def test_clients_leave_a_node_without_a_controller_whose_map_is_outdated(self):
+        cluster = self.start(3, start=False)
+        node, other, _ = cluster.nodes
+        storage = Storage(node, 'controller')
+        cluster.start()
+        mailboxes = {'log': '--stream', 'jobs': '', 'results': ''}
+        for name, options in mailboxes.items():
+            node.cli(f'mailbox create {name} {options}')
+            node.cli('publish', name, 'old')
+        storage.set(reads=FAIL)
+        node.kill('controller')
+        for name, options in mailboxes.items():
+            other.cli('mailbox delete', name)
+            other.cli(f'mailbox create {name} {options}')
+        other.cli('publish log new')
+        reader = node.background('consume log --from first --count 1 --wait 50s --timeout 50s')
+        publisher = node.background('publish results new --timeout 50s')
+        worker = node.background('consume jobs --count 1 --wait 50s', stderr=subprocess.STDOUT)
+        self.assertEqual([client.wait(harness.PATIENCE) for client in (reader, publisher, worker)], [0, 0, 1])
+        self.assertEqual(reader.stdout.read(), 'new\n')
+        self.assertIn('deleted', worker.stdout.read())  # the node had subscribed the worker to the old mailbox
+        self.assertEqual(harness.bodies(other.consume('results', 1)), ['new'])
 
     def test_clients_leave_an_empty_node_whose_controller_fails_before_it_knows_the_cluster(self):
         cluster = self.start(3, start=False)
