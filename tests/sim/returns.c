@@ -159,6 +159,15 @@ static void publish(const struct story *t, uint64_t bytes) {
     pass(t, CALM_US);
 }
 
+static bool still_leads(const struct story *t) {
+    for (uint64_t id = 1; clients_box_of(t->sim, id); id++) {
+        const struct process *leader = checker_leader(t->sim, id, check_log(t->sim, id)->active_epoch);
+        if (leader && leader->node == t->node)
+            return true;
+    }
+    return false;
+}
+
 /* The node misses between so many percent of the history. */
 static void stay_away(struct story *t, int low, int high) {
     struct sim *s = t->sim;
@@ -171,7 +180,8 @@ static void stay_away(struct story *t, int low, int high) {
     for (int i = 0; i < s->clients->publishers_count; i++)
         for (usec_t since = s->now; s->clients->publishers[i].receipted_at < since;)
             pass(t, POLL_US);
-    t->judged_from = s->now;
+    if (!still_leads(t)) /* a short absence can end before the failover of each partition */
+        t->judged_from = s->now;
 }
 
 static void slow_down_paths(const struct story *t) {
