@@ -8,10 +8,11 @@ const PASSWORD = 'a-long-password', CLICK_GAP_MS = 70;
 const NARROW = { configure: '', write: '^eu\\.', read: '^eu\\.' };
 let site;
 
-// As another administrator would do it.
+// As another administrator would do it. The node closes an idle connection, and a request may meet that very moment.
+// A browser then repeats the request but Playwright does not, so no connection is kept.
 async function request(page, method, path, data) {
-    const reply = await page.request.fetch(`${site.origin}/api/${path}`,
-        { method, data, headers: { Authorization: `Basic ${btoa(`${site.username}:${site.password}`)}` } });
+    const headers = { Authorization: `Basic ${btoa(`${site.username}:${site.password}`)}`, Connection: 'close' };
+    const reply = await page.request.fetch(`${site.origin}/api/${path}`, { method, data, headers });
     assert.ok(reply.ok(), await reply.text());
     return method === 'GET' && reply.json();
 }
