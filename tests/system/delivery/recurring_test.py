@@ -102,7 +102,12 @@ class Programs(Case):
 
     def test_a_worker_that_has_forgotten_a_job_does_not_lose_its_next_run(self):
         self.do('mailbox create @', 'publish @ x --id a', 'publish @ x --id b --count 70000')
-        self.assertEqual(self.worker()('take 70001', 'publish a', 'publish a'), ['b.70000', 'stored', 'repeat'])
+        worker = self.worker()
+        self.assertEqual(worker('take 70001', 'publish a'), ['b.70000', 'stored'])
+        self.assertEqual(self.published(), 70002)
+        # If a slow shard makes the gateway send the batch again, the receipt no longer says that the id was known.
+        self.assertIn(worker('publish a'), (['repeat'], ['stored']))
+        self.assertEqual(self.published(), 70002)
 
     def test_only_the_amqp_connection_that_got_the_job_is_its_worker(self):
         self.do('mailbox create @')
