@@ -46,6 +46,7 @@ from .excuses import first_risk_to_attempts, is_last_copy, is_retry, lost_contac
 from .history import NEVER
 
 SHOWN = 3  # pieces of evidence for each rule
+TURN_S = 0.05  # a leader counts a delay from the start of the turn that reads the request
 
 
 def no_errors(history):
@@ -259,7 +260,7 @@ def backoff_s(history, run):
 def retry_waits(history):
     for first, second in repetitions(history):
         wait_s = NACK_DELAY_S if first.action == 'postpone' else backoff_s(history, first)
-        if not first.has_failed or second.begin >= first.end + wait_s:
+        if not first.has_failed or second.begin >= first.end + wait_s - TURN_S:
             continue
         is_excused = any(may_lose_lease(history, run, second.begin) for run in (first, second))
         if not is_excused and not meet(history.leader_changes, first.end, second.begin):
@@ -269,7 +270,7 @@ def retry_waits(history):
 def not_before_its_time(history):
     for run in history.runs:
         sent = history.sent[run.job]
-        is_early = run.begin < sent + history.plan.jobs[run.job].delay_ms / 1000
+        is_early = run.begin < sent + history.plan.jobs[run.job].delay_ms / 1000 - TURN_S
         if is_early and not meet(history.leader_changes, sent, run.begin):
             yield f'sent at {sent:.3f}', run
 

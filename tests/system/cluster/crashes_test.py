@@ -35,6 +35,10 @@ class Case(harness.Case):
     def explain(self):
         return self.cluster.cli('explain q', check=False).stdout
 
+    def await_advice(self, *nodes):
+        """Each node learns of a crash in its own time, and a command may ask any of them."""
+        harness.until(lambda: any(f'node deaths {node}' in self.explain() for node in nodes), 'the advice')
+
     def publish_until(self, check, what):
         def step():
             self.cluster.cli('publish q job --timeout 1s', check=False)
@@ -66,9 +70,10 @@ class Machine(Case):
         self.stop_replica(sick)
         self.do('publish q beside')
         harness.until(lambda: self.copies()[sick.name] == 'stopped', 'the state of the replica')
-        self.assertIn(f'node deaths {sick}', self.explain())
-        self.assertEqual(self.cluster.json('cluster status')['partitions']['under_replicated'], 1)
-        self.assertIn(f'node {sick} has stopped its replica after crashes', self.cluster.cli('cluster status').stdout)
+        self.await_advice(sick)
+        harness.until(lambda: self.cluster.json('cluster status')['partitions']['under_replicated'] == 1, 'the count')
+        warning = f'node {sick} has stopped its replica after crashes'
+        harness.until(lambda: warning in self.cluster.cli('cluster status').stdout, 'the text of the warning')
 
         self.cluster.controller().kill('controller')
         harness.until(lambda: f'{STOPPED} after 4 crashes' in sick.log(), 'a retry that crashes')
@@ -162,7 +167,7 @@ class Data(Case):
     def test_a_sole_replica_is_quarantined(self):
         [node] = self.form(3, 1)
         self.poison(node)
-        self.assertIn(f'node deaths {node}', self.explain())
+        self.await_advice(node)
         harness.until(lambda: not self.warned_of(), 'the end of the warning')
         self.expect_release(node)
 
@@ -172,7 +177,7 @@ class Data(Case):
         self.cluster.controller().kill('controller')
         self.cluster.wait()
         self.poison(second)
-        harness.until(lambda: any(f'node deaths {node}' in self.explain() for node in (first, second)), 'the advice')
+        self.await_advice(first, second)
         self.expect_release(first, second)
 
     def test_two_replicas_that_crash_as_leaders_are_quarantined(self):
