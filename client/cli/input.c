@@ -46,6 +46,15 @@ static bool fill(struct input *in) {
     return in->at < in->end;
 }
 
+/* After `cat a b`, the second file's byte order mark begins a line. */
+static void drop_mark(struct input *in) {
+    const size_t size = strlen(MARKED_TEXT_MARK);
+    if (strncmp(in->data, MARKED_TEXT_MARK, size) != 0)
+        return;
+    in->size -= size;
+    memmove(in->data, in->data + size, in->size + 1);
+}
+
 enum input_result input_next(struct input *in) {
     const char *newline = NULL;
     if (!in->partial) {
@@ -73,6 +82,8 @@ enum input_result input_next(struct input *in) {
     if (in->text && in->lines && in->size && in->data[in->size - 1] == '\r')
         in->size--;
     in->data[in->size] = 0;
+    if (in->text && in->lines)
+        drop_mark(in);
     return INPUT_READ;
 }
 

@@ -14,7 +14,7 @@
 static const struct mark {
     const char *bytes, *encoding;
     size_t size;
-} marks[] = {{"\xef\xbb\xbf", "", 3},     {"\xff\xfe\0\0", "UTF-32LE", 4}, {"\0\0\xfe\xff", "UTF-32BE", 4},
+} marks[] = {{MARKED_TEXT_MARK, "", 3},   {"\xff\xfe\0\0", "UTF-32LE", 4}, {"\0\0\xfe\xff", "UTF-32BE", 4},
              {"\xff\xfe", "UTF-16LE", 2}, {"\xfe\xff", "UTF-16BE", 2},     {"", "", 0}};
 
 char *marked_text_decode(const void *bytes, size_t *size, struct text_pieces *pieces) {

@@ -6,6 +6,8 @@
 #include <stdbool.h>
 #include <stddef.h>
 
+#define MARKED_TEXT_MARK "\xef\xbb\xbf" /* in UTF-8 */
+
 /* For a text that arrives in pieces. */
 struct text_pieces {
     const char *encoding; /* NULL: not known yet; "": the bytes pass unchanged */

@@ -15,6 +15,14 @@ from pathlib import Path
 import harness
 
 
+def shown_on(terminal):
+    seen = b''
+    with open(terminal, 'rb', 0) as screen, contextlib.suppress(OSError):
+        while part := screen.read(4096):
+            seen += part
+    return seen
+
+
 class CommandLine(harness.Case):
     shared = dict(config={'limits': {'message': '1MiB'}})
 
@@ -42,10 +50,7 @@ class CommandLine(harness.Case):
         termios.tcsetwinsize(ours, (24, 80))
         process = self.cluster.background(line.replace('Q', self.name), stdout=theirs, stderr=theirs)
         os.close(theirs)
-        seen = b''
-        with open(ours, 'rb', 0) as screen, contextlib.suppress(OSError):
-            while part := screen.read(4096):
-                seen += part
+        seen = shown_on(ours)
         self.assertEqual(process.wait(), 0, seen)
         return seen.decode()
 
@@ -112,6 +117,27 @@ class CommandLine(harness.Case):
                 self.assertEqual(self.peek(), lines)
                 self.cli('mailbox purge Q')
         self.fails(1, 'UTF-16', 'publish Q --lines', input=b'\xff\xfea')
+
+    def test_lines_of_two_marked_files(self):
+        self.cli('mailbox create Q')
+        for encoding in 'utf-8', 'utf-16-le':
+            self.cli('publish Q --lines', input='\ufeffa\r\n\ufeffb\ufeff\r\n'.encode(encoding))
+            self.assertEqual(self.peek(), ['a', 'b\ufeff'])
+            self.cli('mailbox purge Q')
+
+    def test_a_terminal_shows_all_that_was_removed_before_ctrl_c(self):
+        self.cli('mailbox create Q')
+        self.cli('publish Q --lines', input='job\n' * 1500)  # more than the terminal's reader has at hand
+        ours, theirs = pty.openpty()
+        modes = termios.tcgetattr(theirs)
+        process = self.cluster.background(f'consume {self.name}',
+                                          prefix=['sh', '-c', f'exec "$@" 1<>{os.ttyname(theirs)}', 'sh'])
+        harness.until(lambda: not self.peek(), 'the acks')
+        os.write(ours, modes[6][termios.VINTR])
+        self.assertEqual(process.wait(harness.PATIENCE), 0)
+        self.assertEqual(termios.tcgetattr(theirs), modes)
+        os.close(theirs)
+        self.assertEqual(shown_on(ours).count(b'job'), 1500)
 
     def test_bytes_that_stay(self):
         self.cli('mailbox create Q')
