@@ -4,6 +4,9 @@
 #ifndef MAILROOM_SUPERVISOR_NOTIFY_H
 #define MAILROOM_SUPERVISOR_NOTIFY_H
 
-void notify_init_system(const char *state);
+#include <stdbool.h>
+
+/* Never waits. False: the socket is full, so the call may succeed later. */
+bool notify_init_system(const char *state);
 
 #endif

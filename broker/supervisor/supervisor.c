@@ -502,7 +502,7 @@ static void record_settled(struct supervisor *s) {
     s->settled = all && (node == READINESS_READY || node == READINESS_UNKNOWN);
     if (!s->notified && (s->settled || (late && node == READINESS_ALONE))) {
         s->notified = true;
-        notify_init_system("READY=1");
+        s->owes_ready = !notify_init_system("READY=1");
     }
     if (s->settled)
         log_info("caught up with the cluster");
@@ -523,6 +523,8 @@ static void turn(struct supervisor *s) {
     shared_core_turn(s);
     upgrade_turn(s); /* may call exec, so it must be the last step of the turn */
     do_effects(s);
+    if (s->owes_ready)
+        s->owes_ready = !notify_init_system("READY=1");
     if (!s->ready)
         note_ready(s);
     else if (!s->settled)

@@ -100,6 +100,7 @@ struct supervisor {
     bool ready;   /* all children were ready at some time */
     bool settled; /* and the node has caught up */
     bool notified; /* the init system has got READY */
+    bool owes_ready; /* the init system's socket was too full for that */
     usec_t ready_at;
     char waits_for[PROCESS_REASON_BYTES]; /* as last reported; "": never */
     bool ended;

@@ -2,6 +2,7 @@
 # tests/run: slow
 """Ready means that the next node may go: /readyz, systemd's READY, and what `cluster status` says of each node."""
 
+import contextlib
 import shutil
 import signal
 import socket
@@ -53,12 +54,16 @@ class Readiness(harness.Case):
             wait_ready(node)
         return cluster
 
-    def start_as_service(self, node):
+    def start_as_service(self, node, is_busy=False):
         """Returns a function that waits for the node's next notification."""
         path = node.folder / 'notify'
         systemd = self.enterContext(socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM))
         systemd.bind(str(path))
         systemd.settimeout(harness.PATIENCE)
+        with contextlib.suppress(BlockingIOError):
+            while is_busy:
+                with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as other:
+                    other.sendto(b'', socket.MSG_DONTWAIT, str(path))
         node.env['NOTIFY_SOCKET'] = str(path)
         node.start()
         return lambda: systemd.recv(1000).decode()
@@ -145,6 +150,13 @@ class Readiness(harness.Case):
             node.signal(signal.SIGCONT)
         until(lambda: notification() == 'READY=1', 'READY')
         wait_ready(n1)
+
+    def test_a_busy_systemd_gets_its_notification(self):
+        [node] = self.start(1, start=False).nodes
+        notification = self.start_as_service(node, is_busy=True)
+        until(lambda: 'caught up with the cluster' in node.log(), 'the first try')
+        while notification() != 'READY=1':
+            pass
 
     def start_one_by_one(self, cluster):
         cluster.kill()
