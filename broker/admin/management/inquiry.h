@@ -28,12 +28,13 @@ struct management {
 struct listing {
     struct listed *items;
     size_t count, capacity;
-    size_t total;     /* with those that the filter has removed */
-    size_t bytes;     /* of the items */
-    bool has_key;     /* a reserved item has the field that the list is sorted by */
-    bool knows_page;  /* the order of the reserved items is final */
-    char *unmatched;  /* the wanted name, if its match is put off */
-    usec_t looked_at; /* whether the client still waits */
+    size_t total;           /* with those that the filter has removed */
+    size_t bytes;           /* of the items */
+    bool has_key;           /* a reserved item has the field that the list is sorted by */
+    bool knows_page;        /* the order of the reserved items is final */
+    char *unmatched;        /* the wanted name, if its match is put off */
+    usec_t looked_at;       /* whether the client still waits */
+    const char *error_word; /* RabbitMQ's for a wrong page; NULL: the status decides */
     /* If set, it is shown each item, and the route writes the body itself. */
     void (*divert)(void *arg, json_t *item);
     void *divert_arg;

@@ -41,9 +41,11 @@ static const char *filter_of(const struct inquiry *q) {
 bool listing_check(struct inquiry *q) {
     char why[128];
     uint64_t size = count_argument(q, "page_size", PAGE_SIZE_DEFAULT);
-    if (!count_argument(q, "page", 1) || !size || size > PAGE_SIZE_MAX)
+    if (!count_argument(q, "page", 1) || !size || size > PAGE_SIZE_MAX) {
+        q->list.error_word = "invalid_pagination_parameters";
         return declare_fail(&q->by, AMQP_PRECONDITION_FAILED,
                             "wrong page or page_size, expected 1 or more, and 1 to %d", PAGE_SIZE_MAX);
+    }
     if (strlen(argument(q, "columns")) + strlen(argument(q, "sort")) + strlen(filter_of(q)) >
         FIELDS_BYTES_MAX)
         return declare_fail(&q->by, AMQP_PRECONDITION_FAILED,
@@ -222,7 +224,9 @@ static void write_list(struct inquiry *q) {
     size_t page = count_argument(q, "page", 0), size = count_argument(q, "page_size", PAGE_SIZE_DEFAULT);
     size_t from = page ? (page - 1) * size : 0, to = page && from + size < count ? from + size : count;
     if (from && from >= count) {
-        declare_fail(&q->by, AMQP_PRECONDITION_FAILED, "page_out_of_range");
+        l->error_word = "page_out_of_range";
+        declare_fail(&q->by, AMQP_PRECONDITION_FAILED, "there is no page %zu: the list has %zu items", page,
+                     count);
         return;
     }
     bool reverse = inquiry_flag(q, "sort_reverse");

@@ -99,11 +99,17 @@ class Management(harness.Case):
                          [[{'name': 'a.3'}], 2, 3, 4])
         self.assertEqual(self.names('queues/@?sort=name&sort_reverse=true'), ['b', 'a.3', 'a.2', 'a.1'])
         self.assertEqual(self.get('queues/@/b?columns=message_stats.publish'), {'message_stats': {'publish': 0}})
-        for wrong in 'page=0', 'page=9', 'page=1&page_size=501', 'page=1&use_regex=true&name=(':
-            self.assertEqual(self.status('GET', 'queues/@?' + wrong), 400, wrong)
+        for wrong, word in (('page=0', 'invalid_pagination_parameters'), ('page=9', 'page_out_of_range'),
+                            ('page=1&page_size=501', 'invalid_pagination_parameters'),
+                            ('page=1&use_regex=true&name=(', 'bad_request')):
+            status, reply = self.ask('GET', 'queues/@?' + wrong)
+            self.assertEqual((status, reply['error']), (400, word), wrong)
         self.cluster.cli('mailbox create --ttl 2s', self.name)
         self.assertEqual(self.names('queues//'), [self.name])
         self.assertEqual(self.get('queues/%2F/@')['arguments'], {'x-message-ttl': 2000})
+        self.assertEqual(self.status('PUT', 'queues/@/%C3%84.(', {'durable': True}), 201)
+        for text, count in ('%C3%A4.(', 1), ('%C3%A4..', 0), ('%FF', 0):
+            self.assertEqual(self.get(f'queues/@?page=1&name={text}')['filtered_count'], count, text)
 
     def test_exchanges_and_bindings(self):
         exchange = dict(type='headers', auto_delete=False, internal=True, arguments={'alternate-exchange': 'amq.topic'})

@@ -68,7 +68,7 @@ class Provisioning(Requests):
     def test_refusals_change_nothing(self):
         self.expect(201, 'PUT', 'users/@', dict(password_hash=hashed('p'), tags='policymaker,monitoring'))
         self.expect(201, 'PUT', 'permissions/@/@', ALL)
-        policy = dict(pattern='^none', definition={'max-length': 1})
+        policy = dict(pattern='^none', definition={'max-length': 1, 'consumer-disconnected-timeout': 9})
         for vhost in '@', '%2F':
             self.expect(201, 'PUT', f'policies/{vhost}/p', policy)
         self.assertEqual([p['vhost'] for p in self.get('policies', self.login())], [self.name])
