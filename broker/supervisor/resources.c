@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "base/minmax.h"
@@ -14,10 +15,10 @@
 
 #define PUBLISH_US (100 * USEC_MS)
 
-enum { PATH_BYTES = 32, TEXT_BYTES = 1024, DECIMAL = 10 };
-enum { STATM_RESIDENT = 1, STATM_SHARED = 2, STAT_USER = 12, STAT_KERNEL = 13 /* after the name */ };
+enum { PATH_BYTES = 32, TEXT_BYTES = 1024, DECIMAL = 10, NSEC_PER_USEC = 1000 };
+enum { STATM_RESIDENT = 1, STATM_SHARED = 2 };
 
-static const char *const files[RESOURCES] = {"statm", "statm", "stat", "fd", "status"};
+static const char *const files[RESOURCES] = {"statm", "statm", NULL, "fd", "status"};
 static void *own;
 static int own_files[RESOURCES];
 
@@ -47,11 +48,6 @@ static uint64_t read_figure(int fd, const void *segment, enum resource_figure fi
         const char *line = strstr(text, "FDSize:");
         return line ? number_at(line + strlen("FDSize:"), 0) : 0;
     }
-    if (figure == RESOURCE_CPU_US) {
-        const char *name_end = strrchr(text, ')');
-        uint64_t ticks = number_at(name_end, STAT_USER) + number_at(name_end, STAT_KERNEL);
-        return ticks * USEC_S / (uint64_t)sysconf(_SC_CLK_TCK);
-    }
     uint64_t page = (uint64_t)sysconf(_SC_PAGESIZE);
     uint64_t bytes = number_at(text, STATM_RESIDENT) * page;
     if (figure == RESOURCE_RESIDENT_BYTES)
@@ -64,6 +60,8 @@ static uint64_t read_figure(int fd, const void *segment, enum resource_figure fi
 void resources_open(void *own_segment) {
     own = own_segment;
     for (int i = 0; i < RESOURCES; i++) {
+        if (!files[i])
+            continue;
         int fd = open_file(getpid(), i); /* it may have the number of an inherited descriptor */
         own_files[i] = fcntl(fd, F_DUPFD_CLOEXEC, CONTROL_FDS_END);
         close(fd);
@@ -76,11 +74,23 @@ void resources_publish(usec_t now) {
         return;
     __atomic_store_n(&due, now + PUBLISH_US, __ATOMIC_RELAXED);
     for (int i = 0; i < RESOURCES; i++)
-        __atomic_store_n(&process_block_of(own)->resources[i], read_figure(own_files[i], own, i),
-                         __ATOMIC_RELAXED);
+        if (files[i])
+            __atomic_store_n(&process_block_of(own)->resources[i], read_figure(own_files[i], own, i),
+                             __ATOMIC_RELAXED);
+}
+
+/* The clock of a process can be read although /proc hides the process. */
+static uint64_t cpu_us(int pid) {
+    clockid_t clock;
+    struct timespec used;
+    if (!pid || clock_getcpuclockid(pid, &clock) != 0 || clock_gettime(clock, &used) != 0)
+        return 0;
+    return (uint64_t)used.tv_sec * USEC_S + (uint64_t)used.tv_nsec / NSEC_PER_USEC;
 }
 
 uint64_t resources_of(const void *segment, int pid, enum resource_figure figure) {
+    if (figure == RESOURCE_CPU_US)
+        return cpu_us(pid);
     int fd = open_file(pid, figure);
     if (fd < 0 && (!segment || !pid))
         return 0;

@@ -14,7 +14,7 @@
 enum resource_figure {
     RESOURCE_OWN_BYTES, /* resident, without shared mapped files and one password check */
     RESOURCE_RESIDENT_BYTES,
-    RESOURCE_CPU_US,
+    RESOURCE_CPU_US,           /* not published */
     RESOURCE_DESCRIPTORS,      /* 0 before Linux 6.2 */
     RESOURCE_DESCRIPTOR_SLOTS, /* an upper bound of the descriptors */
     RESOURCES

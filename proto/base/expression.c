@@ -158,18 +158,25 @@ enum expression_result expression_try(const char *text, const char *subject, use
     return run(text, subject, &(struct allowance){.half = allowed / 2});
 }
 
+static bool is_ascii(const char *text) {
+    while (*text && isascii(*text))
+        text++;
+    return !*text;
+}
+
 bool contains_in_any_case(const char *text, const char *wanted) {
-    static const char options[] = "(*UTF)(?i)";
+    const uint32_t options = PCRE2_LITERAL | PCRE2_UTF | PCRE2_CASELESS;
+    int error;
+    PCRE2_SIZE at;
     if (strcasestr(text, wanted)) /* also finds bytes that are not UTF-8 */
         return true;
-    char *pattern = xcalloc(1, sizeof options + 2 * strlen(wanted)), *end = stpcpy(pattern, options);
-    bool is_ascii = true;
-    for (const char *at = wanted; *at; *end++ = *at++) {
-        is_ascii &= isascii(*at);
-        if (isascii(*at) && !isalnum(*at))
-            *end++ = '\\';
-    }
-    bool found = !is_ascii && expression_match(pattern, text) == EXPRESSION_YES;
-    free(pattern);
+    if (is_ascii(wanted))
+        return false;
+    pcre2_code *code = pcre2_compile((PCRE2_SPTR)wanted, PCRE2_ZERO_TERMINATED, options, &error, &at, NULL);
+    pcre2_match_data *data = pcre2_match_data_create(1, NULL);
+    CHECK(data);
+    bool found = code && pcre2_match(code, (PCRE2_SPTR)text, PCRE2_ZERO_TERMINATED, 0, 0, data, NULL) >= 0;
+    pcre2_match_data_free(data);
+    pcre2_code_free(code);
     return found;
 }

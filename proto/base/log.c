@@ -11,6 +11,7 @@
 
 #include "base/counters.h"
 
+#include "base/crc.h"
 #include "base/now.h"
 #include "base/text.h"
 #include "base/units.h"
@@ -267,8 +268,7 @@ static unsigned held_causes; /* atomic: causes with held lines */
 
 static uint64_t key_of(const struct log_entry *e, const char *subject) {
     uint64_t key = e->event ? e->event : (uint64_t)(uintptr_t)e->cause;
-    for (; *subject; subject++)
-        key = (key ^ (unsigned char)*subject) * 0x100000001b3u; /* FNV-1a */
+    key ^= (uint64_t)crc32c(0, subject, strlen(subject)) << 32;
     return key ? key : 1;
 }
 

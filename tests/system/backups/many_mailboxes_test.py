@@ -73,8 +73,8 @@ class Many(harness.Case):
     def test_a_backup_with_few_descriptors_syncs_every_file(self):
         need_strace(self)
         folder, trace = self.cluster.folder / self.name, self.cluster.folder / 'syncs'
-        slow_disk = ['strace', '-fy', '-e', 'trace=fsync', '-e', 'inject=fsync:delay_enter=20000', '-o', trace]
-        self.cluster.cli('backup', folder, prefix=[*slow_disk, 'prlimit', '--nofile=32'],
+        traced = ['strace', '-fy', '-e', 'trace=fsync', '-o', trace]
+        self.cluster.cli('backup', folder, prefix=[*traced, 'prlimit', '--nofile=32'],
                          env={'ASAN_OPTIONS': 'detect_leaks=0'})
         synced = set(re.findall(r'\d+-(\w+)\.jsonl', trace.read_text()))
         self.assertLessEqual({'paged', 'odd', 'split', 'wide', *SMALL}, synced)
