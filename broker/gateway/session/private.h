@@ -82,7 +82,7 @@ struct session_private {
     /* redirects.c */
     bool carries_messages;   /* the client has published or subscribed */
     usec_t advised_at;       /* to leave this node; 0: never */
-    usec_t leaderless_since; /* while the node has no controller; 0: the last scan found all its leaders */
+    usec_t leaderless_since; /* since when a partition that the client uses has no leader; 0: all have one */
 
     /* site.c */
     enum { VISIT_NONE, VISIT_CURRENT, VISIT_OUTDATED, VISIT_ENDING } visit;
