@@ -15,7 +15,7 @@ page_files = custom_target('page_files', output: 'page_files.c', capture: true, 
 
 admin_sources = files(
   'fair_queue.c', 'main.c', 'page.c', 'workers.c',
-  'api/actions.c', 'api/api.c', 'api/call.c', 'api/lists.c', 'api/messages.c', 'api/own_rights.c',
+  'api/actions.c', 'api/api.c', 'api/call.c', 'api/definitions.c', 'api/lists.c', 'api/messages.c', 'api/own_rights.c',
   'management/cluster.c', 'management/connections.c', 'management/exchange_figures.c', 'management/exchanges.c',
   'management/export.c', 'management/health.c', 'management/import.c', 'management/limits.c', 'management/listing.c',
   'management/management.c', 'management/messages.c', 'management/policies.c', 'management/properties.c',

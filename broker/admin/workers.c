@@ -90,7 +90,8 @@ static struct http_answer reply_of_api(struct worker *w, struct http_request *re
                                        const struct caller *caller) {
     bool too_large = http_argument(request, "at"); /* a whole message */
     enum api_work work = api_work_of(request);
-    bool kept = !http_posted(request) && !too_large && work != WORK_AT_ONCE && work != WORK_SEARCH;
+    bool kept = !http_posted(request) && !too_large && work != WORK_AT_ONCE && work != WORK_SEARCH &&
+                work != WORK_DEFINITION;
     struct cached once = {0}, *c = kept ? cached_of(w, request, caller->identity) : &once;
     if (!c->text)
         c->text = api_answer(w->services->api, request, caller, &c->status, &c->at_ms);
@@ -156,6 +157,8 @@ static struct worker *worker_for(struct workers *all, struct http_request *reque
     enum api_work work = api_work_of(request);
     if (work == WORK_SEARCH)
         return &all->searcher;
+    if (work == WORK_DEFINITION) /* these wait for the controller, count messages or hash a password */
+        return &all->managers[MANAGEMENT_SLOW_CHANGE];
     if (http_posted(request))
         return work == WORK_REDRIVE ? &all->redriver : &all->changer;
     if (work != WORK_ONE_MAILBOX)

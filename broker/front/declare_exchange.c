@@ -101,7 +101,7 @@ bool exchange_read(struct declarer *d, const amqp_exchange_declare_t *m, amqp_po
                                   .declared = {.recorded = true,
                                                .transient = !m->durable,
                                                .name = x->exchange.declared,
-                                               .by_program = !x->by_operator}};
+                                               .by_program = true}};
     name_copy(c->exchange, x->exchange.stored);
     bool kept = read_table(&m->arguments, pool, &c->declared.arguments);
     if (!kept && !read_for_routing(d, x, m->arguments, pool, &c->declared.arguments))

@@ -7,8 +7,14 @@
 #include "base/text.h"
 #include "client/json/json.h"
 #include "client/lib/admin/admin.h"
+#include "model/vhosts.h"
 
 /* ---- finding what a user has typed ---- */
+
+void declared_prefix(const char *vhost, char out[ROUTE_PREFIX_BYTES]) {
+    const struct vhost host = vhost_named(vhost ? vhost : "/");
+    memcpy(out, host.prefix, ROUTE_PREFIX_BYTES);
+}
 
 bool declared_is_stored(const char *vhost, const char *typed) {
     return !vhost && name_valid(typed);
@@ -21,7 +27,7 @@ static bool has_own_prefix(const char *vhost, const char *typed) {
 
 void declared_find_exchange(const char *vhost, const char *typed, char out[NAME_BYTES_MAX + 1]) {
     char prefix[ROUTE_PREFIX_BYTES];
-    route_prefix(vhost ? vhost : "/", prefix);
+    declared_prefix(vhost, prefix);
     if (declared_is_stored(vhost, typed) || has_own_prefix(vhost, typed))
         name_copy(out, typed);
     else
@@ -62,7 +68,7 @@ int declared_find_mailbox(mr_client *client, const char *vhost, const char *type
     const mr_resolved *r;
     *out = (struct found_mailbox){0};
     vhost = vhost ? vhost : "/";
-    route_prefix(vhost, prefix);
+    declared_prefix(vhost, prefix);
     route_address(prefix, typed, address);
     if (strlen(typed) >= ROUTE_NAME_BYTES || !route_candidates(address, &names))
         return fail(error, MR_EINVALID, "the name of a queue has 1 to %d bytes", ROUTE_NAME_BYTES - 1);
@@ -110,7 +116,7 @@ bool declared_in_vhost(const char *vhost, const char *stored) {
     char prefix[ROUTE_PREFIX_BYTES];
     if (!vhost)
         return true;
-    route_prefix(vhost, prefix);
+    declared_prefix(vhost, prefix);
     return route_prefix_size(stored) == strlen(prefix) && strncmp(stored, prefix, strlen(prefix)) == 0;
 }
 

@@ -13,6 +13,8 @@
 
 /* ---- finding what a user has typed ---- */
 
+/* Also takes the shortened name of a virtual host, which may be the only one that the cluster knows. */
+void declared_prefix(const char *vhost, char out[ROUTE_PREFIX_BYTES]);
 /* vhost NULL: none was given. Then a valid name is a stored one, and any other was declared in "/". */
 bool declared_is_stored(const char *vhost, const char *typed);
 /* typed has 1 to 255 bytes. */

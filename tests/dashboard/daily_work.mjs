@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { background, endCluster, mailroom, startCluster } from './nodes.mjs';
-import { closeBrowser, complaints, follow, form, open, photograph, press, row, run, section, submit, unfold, visit } from './pages.mjs';
+import { closeBrowser, complaints, confirm, follow, form, open, photograph, press, row, run, section, submit, unfold, visit } from './pages.mjs';
 
 const HOST = 'shop/eu', QUEUE = 'own <b>50%?', PASSWORD = 'a-long-password';
 
@@ -11,12 +11,6 @@ const inHost = (...words) => mailroom('--vhost', HOST, ...words);
 const shown = async queue => JSON.parse(await inHost('--json', 'mailbox', 'show', queue));
 const waiting = async queue => (await shown(queue)).partitions[0].subscriptions[0].ready;
 const offered = page => page.locator('main .action button, main .folded summary, main section > header a').allInnerTexts();
-
-// Returns the question.
-async function confirm(page, act) {
-    const [question] = await Promise.all([page.waitForEvent('dialog').then(dialog => dialog.accept().then(() => dialog.message())), act()]);
-    return question;
-}
 
 async function tabTo(page, target) {
     await target.waitFor();
@@ -65,14 +59,14 @@ async function aUserGetsPermissionsAndLimits(page) {
 // ---- the tenant's user ----
 
 async function aMessageFindsItsWay(page) {
-    await submit(await unfold(page, 'New mailbox'), { name: QUEUE, args: 'x-max-length=500' }, 'Create', 'Created.');
+    await submit(await unfold(page, 'New mailbox'), { name: QUEUE, type: ['amqp'], args: 'x-max-length=500' }, 'Create', 'Created.');
     assert.equal((await shown(QUEUE)).max_messages, 500);
     assert.deepEqual(await page.locator('nav a').allInnerTexts(), ['Overview', 'Mailboxes', 'Exchanges']);
     await submit(page, { name: 'foreign' }, 'Create', /configure access .* refused/);
     await follow(page, 'Exchanges');
     await submit(await unfold(page, 'New exchange'), { name: 'own.events', type: ['topic'] }, 'Create', 'Created.');
     await follow(page, 'own.events');
-    await submit(await unfold(page, 'New binding'), { destination: QUEUE, key: 'paid now.#' }, 'Bind', 'Bound.');
+    await submit(await unfold(page, 'New binding'), { name: QUEUE, key: 'paid now.#' }, 'Bind', 'Bound.');
     await submit(section(page, 'Actions'), { key: 'paid now.eu', body: 'one', properties: 'correlation_id=42\npriority=1' },
         'Publish', `The message went to ${QUEUE}.`);
     await submit(section(page, 'Actions'), { key: '<i>piad' }, 'Publish', 'the message went nowhere');
@@ -192,7 +186,7 @@ async function aMessageIsFoundAndRemoved(page) {
 async function aSubscriptionIsRewound(page) {
     const rewind = form(page, 'Rewind a subscription');
     await submit(rewind, { subscription: ['default'], from: 'soon' }, 'Rewind', 'wrong from');
-    assert.match(await confirm(page, () => submit(rewind, { from: '1h' }, 'Rewind')), /^Replay 3 messages from 20\S+ on to default\?/);
+    assert.match(await confirm(page, () => submit(rewind, { from: '1h' }, 'Rewind')), /^Replay 3 messages from 20\S+ \S+ on to default\?/);
     await rewind.getByText('Replaying 3 messages').waitFor();
     await mailroom('consume', 'orders', '--count', '1');
     await section(page, 'Subscriptions').getByText('Replay: 2 of 3 left').waitFor();
@@ -217,7 +211,7 @@ async function theTenantIsSavedAndRemoved(page) {
 
 async function aStreamShowsItsHistory(page) {
     await visit(page, {});
-    await submit(await unfold(page, 'New mailbox'), { name: 'log', type: ['stream'], args: 'x-max-age=7D' }, 'Create', 'Created.');
+    await submit(await unfold(page, 'New mailbox'), { name: 'log', type: ['amqp-stream'], args: 'x-max-age=7D' }, 'Create', 'Created.');
     await mailroom('publish', 'log', 'first entry');
     await follow(page, 'Policies');
     const policy = await unfold(page, 'New policy');

@@ -12,9 +12,9 @@ let browser;
 
 export const closeBrowser = () => browser?.close();
 
-export async function open(url) {
+export async function open(url, options) {
     browser ??= await launch();
-    const page = await browser.newPage({ reducedMotion: 'reduce', ignoreHTTPSErrors: true });
+    const page = await browser.newPage({ reducedMotion: 'reduce', ignoreHTTPSErrors: true, ...options });
     page.setDefaultTimeout(WAIT_MS);
     page.on('pageerror', error => complaints.push(error.stack));
     page.on('console', message => {
@@ -82,6 +82,21 @@ export async function submit(within, fields, button, result) {
     await press(within, button);
     if (result)
         await within.getByText(result).waitFor();
+}
+
+// Returns the question.
+export async function confirm(page, act) {
+    const [question] = await Promise.all([page.waitForEvent('dialog').then(dialog => dialog.accept().then(() => dialog.message())), act()]);
+    return question;
+}
+
+// As another administrator would do it. The node closes an idle connection, and a request may meet that very moment.
+// A browser then repeats the request but Playwright does not, so no connection is kept.
+export async function requestAt(site, page, method, path, data) {
+    const headers = { Authorization: `Basic ${btoa(`${site.username}:${site.password}`)}`, Connection: 'close' };
+    const reply = await page.request.fetch(`${site.origin}/api/${path}`, { method, data, headers });
+    assert.ok(reply.ok(), await reply.text());
+    return method === 'GET' && reply.json();
 }
 
 export async function unfold(page, label) {

@@ -41,16 +41,16 @@ async function aNewMailboxGetsItsSettings(page) {
     await section(page, 'Nodes').waitFor({ state: 'detached' });
     const creation = await unfold(page, 'New mailbox');
     await submit(creation, { name: 'tasks', ttl: 'soon' }, 'Create', "wrong ttl 'soon', expected");
-    await submit(creation, { ttl: '', dispatch: ['least-loaded'], partitions: '2', 'max-deliveries': '3', 'dead-letter': 'tasks.dead',
+    await submit(creation, { type: ['amqp'], ttl: '', dispatch: ['least-loaded'], partitions: '2', 'max-deliveries': '3', 'dead-letter': 'tasks.dead',
         args: 'max-messages=5\n<b>x\u202e=1' }, 'Create', "'max-messages' has no effect; use the setting");
     await assert.rejects(shown('tasks'), /not found/);
     await photograph(page, 'new-mailbox');
     await submit(creation, {}, 'Create anyway', 'Created.');
     await expectSettings('tasks', { dispatch: 'least-loaded', max_deliveries: 3, dead_letter: 'tasks.dead', max_messages: 0 });
     assert.equal((await shown('tasks')).partitions.length, 2);
-    await submit(creation, { name: 'log ', type: ['stream'], retain: '7d', args: '' }, 'Create', 'Created.');
+    await submit(creation, { name: 'log ', type: ['stream'], retain: '7d' }, 'Create', 'Created.');
     await expectSettings('log', { stream: true, retain_ms: 7 * 86400000 });
-    await submit(creation, { name: 'ledger', type: ['quorum'], retain: '', 'ordered-keys': ['true'] }, 'Create', 'stops its key for good');
+    await submit(creation, { name: 'ledger', type: ['amqp-quorum'], retain: '', 'ordered-keys': ['true'] }, 'Create', 'stops its key for good');
     await submit(creation, {}, 'Create anyway', 'Created.');
     await expectSettings('ledger', { ordered_keys: true, route: 'key' });
     await submit(creation, { name: 'hooks', 'ordered-keys': [''], 'key-limit': '4' }, 'Create', 'Created.');

@@ -2,21 +2,13 @@
 // A slip of the hand changes nothing that the operator did not mean, and the page says what it cannot know.
 import assert from 'node:assert/strict';
 import { endCluster, eventually, killNode, mailroom, startCluster, startNode } from './nodes.mjs';
-import { closeBrowser, complaints, follow, form, open, photograph, press, ready, run, section, sentence, submit, unfold, visit } from './pages.mjs';
+import { closeBrowser, complaints, follow, form, open, photograph, press, ready, requestAt, run, section, sentence, submit, unfold, visit } from './pages.mjs';
 
 const PASSWORD = 'a-long-password', CLICK_GAP_MS = 70;
 const NARROW = { configure: '', write: '^eu\\.', read: '^eu\\.' };
 let site;
 
-// As another administrator would do it. The node closes an idle connection, and a request may meet that very moment.
-// A browser then repeats the request but Playwright does not, so no connection is kept.
-async function request(page, method, path, data) {
-    const headers = { Authorization: `Basic ${btoa(`${site.username}:${site.password}`)}`, Connection: 'close' };
-    const reply = await page.request.fetch(`${site.origin}/api/${path}`, { method, data, headers });
-    assert.ok(reply.ok(), await reply.text());
-    return method === 'GET' && reply.json();
-}
-
+const request = (...what) => requestAt(site, ...what);
 const values = within => within.locator('select, input').evaluateAll(fields => fields.map(field => field.value));
 const settled = within => within.getByRole('button', { disabled: false }).waitFor();
 

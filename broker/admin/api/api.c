@@ -225,9 +225,18 @@ static const struct path {
     {"v1/mailboxes/K/origins", {MAY_ASK, WORK_REDRIVE}, .post = action_origins},
     {"v1/mailboxes/K/pause", {MAY_ASK}, .post = action_pause},
     {"v1/mailboxes/K/resume", {MAY_ASK}, .post = action_resume},
+    {"v1/mailboxes", {MAY_ASK, WORK_DEFINITION}, .post = action_create_mailbox},
+    {"v1/mailboxes/K/settings", {MAY_ASK, WORK_DEFINITION}, .post = action_update_mailbox},
+    {"v1/mailboxes/K/delete", {MAY_ASK, WORK_DEFINITION}, .post = action_delete_mailbox},
+    {"v1/mailboxes/K/bind", {MAY_ASK, WORK_DEFINITION}, .post = action_bind_mailbox},
+    {"v1/exchanges", {MAY_ASK, WORK_DEFINITION}, .post = action_create_exchange},
+    {"v1/exchanges/K/delete", {MAY_ASK, WORK_DEFINITION}, .post = action_delete_exchange},
+    {"v1/exchanges/K/bind", {MAY_ASK, WORK_DEFINITION}, .post = action_bind_exchange},
+    {"v1/exchanges/K/unbind", {MAY_ASK, WORK_DEFINITION}, .post = action_unbind},
+    {"v1/users", {MAY_ASK, WORK_DEFINITION}, .post = action_store_user},
 };
 
-/* Also sets the call's name. NULL: there is no such route. */
+/* Also sets the call's name. NULL: there is no such path. Of a path's two routes, the method chooses. */
 static const struct path *route_of(struct call *c) {
     struct management_path path;
     const char *name = path.parts[2];
@@ -236,10 +245,12 @@ static const struct path *route_of(struct call *c) {
     if (path.count > 2 && (!name[0] || strchr(name, '/') || strlen(name) >= sizeof c->name))
         return NULL;
     memcpy(c->name, name, sizeof c->name);
+    const struct path *found = NULL;
+    bool posts = strcmp(http_method(c->request), "POST") == 0;
     for (size_t i = 0; i < sizeof routes / sizeof *routes; i++)
-        if (router_matches(routes[i].pattern, &path))
-            return &routes[i];
-    return NULL;
+        if (router_matches(routes[i].pattern, &path) && (!found || (posts && routes[i].post)))
+            found = &routes[i];
+    return found;
 }
 
 static struct api_terms terms_of(struct http_request *request) {
@@ -292,8 +303,10 @@ static json_t *post(struct api *a, const struct path *r, const struct call *c, m
     json_t *input = body->size ? json_loadb(body->data, body->size, flags, NULL) : json_object(),
            *json = NULL;
     /* A filter in the query must not be ignored, or everything would be purged. */
-    bool has_dry_run = r->post == action_purge || r->post == action_rewind;
-    if (has_dry_run && !http_arguments(c->request, is_without_effect, NULL))
+    bool has_dry_run = r->post == action_purge || r->post == action_rewind ||
+                       r->post == action_create_mailbox || r->post == action_update_mailbox;
+    bool refuses_query = has_dry_run || r->terms.work == WORK_DEFINITION;
+    if (refuses_query && !http_arguments(c->request, is_without_effect, NULL))
         call_invalid(error, "query", "all arguments in the JSON body, also for a dry-run");
     else if (!has_dry_run && wants_dry_run(c->request, input))
         error_of(error, MR_EINVALID, "this request has no dry-run");

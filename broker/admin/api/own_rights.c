@@ -17,10 +17,10 @@ static json_t *hosts_to_create_in(const struct call *c, mr_error *error) {
         return NULL;
     json_t *names = json_array();
     for (size_t i = 0; i < list->count; i++) {
-        char prefix[ROUTE_PREFIX_BYTES];
-        route_prefix(list->vhosts[i]->name, prefix);
-        if (access_somewhere(c->client, MAY_MANAGE, prefix))
-            json_array_append_new(names, json_name(list->vhosts[i]->name));
+        json_t *name = json_string(list->vhosts[i]->name); /* NULL: it is not UTF-8, so no form can send it */
+        if (name && access_somewhere(c->client, MAY_MANAGE, list->vhosts[i]->prefix))
+            json_array_append(names, name);
+        json_decref(name);
     }
     mr_info_free(list);
     return json_pack("{s:o}", "creates_in", names);
@@ -102,6 +102,8 @@ json_t *own_rights(const struct call *c, mr_error *error) {
     if (!name_valid(object.stored) || (object.declared && strlen(object.declared) >= ROUTE_NAME_BYTES))
         return call_invalid(error, "mailbox, queue or exchange", "its name");
     json_t *json = rights_on_object(c->client, object);
+    if (object.kind == OBJECT_EXCHANGE)
+        json_object_set_new(json, "name", json_string(object.stored));
     const char *names = http_argument(c->request, "subscriptions");
     if (names && object.kind == OBJECT_MAILBOX)
         json_object_set_new(json, "subscriptions", rights_on_subscriptions(c->client, object, names));
@@ -119,16 +121,16 @@ static bool may_unbind(mr_client *client, const mr_exchange *x, const mr_binding
 void own_rights_on_bindings(mr_client *client, const mr_exchange_list *list, json_t *exchanges) {
     for (size_t i = 0; i < list->count; i++) {
         const mr_exchange *x = list->exchanges[i];
-        const json_t *exchange = json_array_get(exchanges, i);
+        json_t *exchange = json_array_get(exchanges, i);
+        char vhost[ROUTE_NAME_BYTES];
+        route_vhost(x->name, vhost);
+        note_escapes(exchange, vhost);
+        note_escapes(exchange, x->declared.name);
         for (size_t k = 0; k < x->bindings_count; k++) {
             const mr_binding *b = x->bindings[k];
             json_t *shown = json_array_get(json_object_get(exchange, "bindings"), k);
             char hash[BINDING_HASH_BYTES], *key = properties_key(b->key, binding_hash(b, hash));
-            /* the management API has no path for a binding between two virtual hosts */
-            bool has_path =
-                json_equal(json_object_get(exchange, "vhost"), json_object_get(shown, "target_vhost"));
-            json_object_set_new(shown, "may_unbind",
-                                json_boolean(has_path && may_unbind(client, x, b, shown)));
+            json_object_set_new(shown, "may_unbind", json_boolean(may_unbind(client, x, b, shown)));
             json_object_set_new(shown, "properties_key", json_string(key));
             free(key);
         }

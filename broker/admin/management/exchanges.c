@@ -140,7 +140,6 @@ bool exchange_put(struct inquiry *q) {
                                  .internal = json_is_true(json_object_get(q->input, "internal")),
                                  .arguments = q->arguments};
     bool exists = false;
-    x.by_operator = http_is_of_dashboard(q->request);
     bool done = exchange_read(&q->by, &m, &q->pool, &x) && has_exchange(q, x.exchange.stored, &exists) &&
                 declare_exchange(&q->by, &x);
     q->answer.status = exists ? 204 : 201;
@@ -168,6 +167,15 @@ char *properties_key(const char *key, const char *hash) {
     if (hash[0] || !key[0])
         text_add(&text, "~%s", hash);
     return text.data;
+}
+
+const char *properties_key_read(char *properties, char key[ROUTE_NAME_BYTES]) {
+    for (char *at = properties; (at = strchr(at, '+'));)
+        *at = ' ';
+    size_t size = strcspn(properties, "~");
+    if (!http_unescape(properties, size, key, ROUTE_NAME_BYTES))
+        return NULL;
+    return properties + size + (properties[size] != 0);
 }
 
 /* Takes ownership of the declared names of both ends. */
@@ -296,14 +304,10 @@ bool binding_post(struct inquiry *q) {
 
 /* Returns the hash in the properties key; NULL: error. */
 static const char *read_properties(struct inquiry *q, struct exchange_request *x) {
-    char *properties = q->path.parts[6];
-    for (char *at = properties; (at = strchr(at, '+'));)
-        *at = ' ';
-    size_t size = strcspn(properties, "~");
-    if (!http_unescape(properties, size, x->key, sizeof x->key))
+    const char *hash = properties_key_read(q->path.parts[6], x->key);
+    if (!hash)
         return inquiry_not_found(q), NULL;
-    return binding_read(&q->by, &amqp_empty_table, &q->pool, x) ? properties + size + (properties[size] != 0)
-                                                                : NULL;
+    return binding_read(&q->by, &amqp_empty_table, &q->pool, x) ? hash : NULL;
 }
 
 struct search {

@@ -125,6 +125,10 @@ static bool needs_report(const json_t *root) {
 
 /* Takes ownership of the root. */
 static bool apply(struct inquiry *q, json_t *root, bool is_single) {
+    if (!inquiry_has_full_host(q)) {
+        json_decref(root);
+        return false;
+    }
     const struct definitions_options options = {.vhost = q->vhost,
                                                 .logged_in = true,
                                                 .user = q->by.user,

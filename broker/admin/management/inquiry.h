@@ -88,6 +88,8 @@ bool inquiry_has_room(struct inquiry *q, size_t more);
 /* Does the stored name belong to the virtual host of the path, if that has one? */
 bool inquiry_covers(const struct inquiry *q, const char *stored);
 json_t *inquiry_vhost(const struct inquiry *q, const char *stored);
+/* For a change that stores the name of the path's virtual host. A shortened name would make another host. */
+bool inquiry_has_full_host(struct inquiry *q);
 void text_add_escaped(struct text *t, const char *name); /* for a URL */
 
 /* safeguards.c */

@@ -48,9 +48,27 @@ bool safeguard_is_dry_run(const char *name);
 /* Names a binding in a path: "KEY", "KEY~HASH", or "~" for no key and no arguments. The caller frees the
  * result. */
 char *properties_key(const char *key, const char *hash);
+/* The reverse; it alters `properties`. Returns the hash, or NULL if the key is not valid. */
+const char *properties_key_read(char *properties, char key[ROUTE_NAME_BYTES]);
+/* Marks the object if the name is not UTF-8, so that the dashboard can turn its escapes into bytes again. */
+void note_escapes(json_t *object, const char *name);
 /* The fields of the dashboard's forms for settings. */
 json_t *setting_texts_table(void);
 /* A mailbox's values for those fields. Returns NULL after an error. */
 json_t *setting_texts_of_mailbox(mr_client *client, const char *name, mr_error *error);
+
+struct settings_form {
+    const char *name;  /* as it is typed for a creation; the stored one for an update */
+    const char *vhost; /* of the typed names; NULL: they are stored ones */
+    json_t *input;     /* has the texts in "settings" */
+    bool dry_run;
+};
+
+/* These three act like `mailbox create`, `mailbox update` and `user create` or `user update`. They return the
+ * reply, or NULL after an error. */
+json_t *settings_form_create(mr_client *client, const struct settings_form *form, mr_error *error);
+json_t *settings_form_update(mr_client *client, const struct settings_form *form, mr_error *error);
+/* entry: "name", "tags" and perhaps "password", as in RabbitMQ's definitions. */
+json_t *user_form_store(mr_client *client, json_t *entry, bool is_new, mr_error *error);
 
 #endif

@@ -19,6 +19,8 @@ static bool fetch(struct inquiry *q, const struct policy_list **list) {
 static json_t *describe(const struct inquiry *q, const struct policy *p) {
     json_t *json = rabbitmq_policy_export(p);
     if (strcmp(q->path.parts[3], "settings") == 0 || inquiry_flag(q, "settings")) {
+        note_escapes(json, p->vhost);
+        note_escapes(json, p->name);
         json_object_set_new(json, "definition", json_arguments(p->definition));
         json_object_set_new(json, "settings", setting_texts(&p->settings, policy_own_fields(p)));
         json_object_set_new(json, "from_definition",

@@ -105,6 +105,19 @@ static bool read_property(const struct property *p, json_t *json, amqp_pool_t *p
     return true;
 }
 
+const char *properties_unknown(json_t *object) {
+    const char *name;
+    json_t *unused;
+    json_object_foreach(object, name, unused) {
+        size_t i = 0;
+        while (i < PROPERTIES && strcmp(properties[i].name, name) != 0)
+            i++;
+        if (i == PROPERTIES)
+            return name;
+    }
+    return NULL;
+}
+
 const char *properties_from_json(json_t *object, amqp_pool_t *pool, amqp_bytes_t *encoded) {
     amqp_basic_properties_t all = {0};
     if (!is_table(object))

@@ -12,5 +12,7 @@ amqp_field_value_t field_of_json(json_t *json, amqp_pool_t *pool, int depth);
 /* Encodes them into `pool`, and ignores unknown ones. Returns NULL, or what is wrong. */
 const char *properties_from_json(json_t *object, amqp_pool_t *pool, amqp_bytes_t *encoded);
 json_t *properties_json(amqp_bytes_t encoded, amqp_pool_t *pool); /* NULL: malformed */
+/* Returns the first name that is no property of AMQP 0-9-1, or NULL. */
+const char *properties_unknown(json_t *object);
 
 #endif

@@ -35,6 +35,14 @@ const struct setting *setting_labelled(const char *label) {
     return NULL;
 }
 
+const struct setting *setting_of_option(const char *label) {
+    SETTINGS_FOREACH(row) {
+        if (row->help[0] && row->type == SETTING_FLAG && choice_equal(label, row->option + strlen("--")))
+            return row;
+    }
+    return NULL;
+}
+
 static json_t *text_of(const struct setting *row, const struct mailbox_settings *s) {
     char text[SETTING_EXPECTED_BYTES];
     if (row->type != SETTING_CHOICE && !setting_is_on(row, s))
@@ -54,9 +62,12 @@ json_t *setting_texts(const struct mailbox_settings *s, uint32_t fields) {
 
 /* ---- the table ---- */
 
-/* Returns the command line's help in one line. The option is left out, and so are the defaults, because a
- * queue has others. Some fields need other words than their option. */
-static json_t *help_of(const struct setting *row) {
+/* Returns the command line's help in one line. The option is left out. So are the defaults unless the help is
+ * `for_mailbox`, because a queue has others. Some fields need other words than their option. */
+static json_t *help_of(const struct setting *row, bool for_mailbox) {
+    if (row->starts_range && for_mailbox)
+        return json_string("the wait after the first failed delivery; needs retry-max (default: one prompt "
+                           "retry, then 100ms to 30s)");
     if (row->update == SETTINGS_RETRY_BACKOFF)
         return json_string(row->starts_range ? "the wait after the first failed delivery; needs retry-max"
                                              : "the wait doubles after each further failure, up to this");
@@ -64,14 +75,16 @@ static json_t *help_of(const struct setting *row) {
     size_t size = 0;
     const char *at = strstr(strstr(row->help[0] ? row->help : row[-1].help, "--"), "  ");
     for (at += strspn(at, " "); at[1] && size < sizeof help; at++) {
-        if (strncmp(at, " (default", strlen(" (default")) == 0)
+        bool is_default = strncmp(at, " (default", strlen(" (default")) == 0 ||
+                          strncmp(at, " (by\n", strlen(" (by\n")) == 0;
+        if (is_default && !for_mailbox)
             at = strchr(at, ')');
         else if (*at != '\n' && strncmp(at, "  ", 2) != 0)
             help[size++] = *at;
     }
     if (row->place.offset == offsetof(struct mailbox_settings, priorities))
         return json_sprintf("%.*s; x-max-priority=4 means 5 here", (int)size, help);
-    if (row->update == SETTINGS_DEAD_LETTER_ON)
+    if (row->update == SETTINGS_DEAD_LETTER_ON && !for_mailbox)
         return json_sprintf("%.*s; a queue's new target gets both if this is empty", (int)size, help);
     return json_stringn(help, size);
 }
@@ -123,8 +136,9 @@ json_t *setting_texts_table(void) {
     SETTINGS_FOREACH(row) {
         if (!has_field(row))
             continue;
-        json_array_append_new(rows, json_pack("{s:s, s:o, s:s, s:s, s:o, s:o*, s:o*, s:b, s:b}", "name",
-                                              setting_label(row, label), "help", help_of(row), "expected",
+        json_array_append_new(rows, json_pack("{s:s, s:o, s:o, s:s, s:s, s:o, s:o*, s:o*, s:b, s:b}", "name",
+                                              setting_label(row, label), "help", help_of(row, false),
+                                              "mailbox_help", help_of(row, true), "expected",
                                               setting_expected(row, expected), "example", example_of(row),
                                               "default", text_of(row, &plain), "choices",
                                               choices_of(row, true), "later_choices", choices_of(row, false),

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "admin/management/provisioning.h"
+#include "admin/router/router.h"
 #include "base/expression.h"
 #include "client/json/json.h"
 #include "client/lib/proxy/proxy.h"
@@ -106,6 +107,31 @@ bool user_put(struct inquiry *q) {
     return inquiry_apply(q, "users", json_incref(q->input));
 }
 
+static bool check_form(struct inquiry *q, const char *name, bool is_new) {
+    const char *password = json_string_value(json_object_get(q->input, "password"));
+    const mr_user *user = NULL;
+    if (!access_allows(q->by.client, MAY_ADMINISTER, ""))
+        error_of(&q->by.error, MR_EDENIED, "only an administrator may do this");
+    else if (!user_name_valid(name))
+        inquiry_invalid(q, "wrong user name, expected " USER_NAME_EXPECTED);
+    else if (password && password_fault(password))
+        inquiry_invalid(q, "%s", password_fault(password));
+    else if (find_user(q, name, &user) && is_new)
+        error_of(&q->by.error, MR_EEXISTS, "user '%s' exists already", name);
+    else if (is_new && q->by.error.code == MR_ENOTFOUND)
+        q->by.error.code = MR_OK;
+    mr_info_free(user);
+    return !q->by.error.code;
+}
+
+json_t *user_form_store(mr_client *client, json_t *entry, bool is_new, mr_error *error) {
+    struct inquiry q = {.by = {.client = client, .user = ""}, .input = entry};
+    const char *name = json_string_value(json_object_get(entry, "name"));
+    bool done = check_form(&q, name, is_new) && inquiry_apply(&q, "users", json_deep_copy(entry));
+    *error = q.by.error;
+    return done ? json_pack("{s:s}", "user", name) : NULL;
+}
+
 static void delete_user(struct inquiry *q, const mr_user *u) {
     mr_user_delete(q->by.client, u->name, MR_TIMEOUT_DEFAULT, &q->by.error);
 }
@@ -188,6 +214,8 @@ static bool read_expression(struct inquiry *q, const char *key, const char **out
 bool permission_put(struct inquiry *q) {
     mr_user_permission p = {q->vhost};
     const mr_user *u = NULL;
+    if (!inquiry_has_full_host(q))
+        return false;
     if (read_expression(q, "configure", &p.configure) && read_expression(q, "write", &p.write) &&
         read_expression(q, "read", &p.read) && vhost_exists(q) && find_user(q, q->path.parts[2], &u)) {
         q->answer.status = permission_in(u, q->vhost) ? 204 : 201;

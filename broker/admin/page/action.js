@@ -32,6 +32,13 @@ async function replace(feed, form, send) {
     return result;
 }
 
+// The text for a change that was made, with the remarks of the node's reply.
+export const withNotes = (text, { notes = [], warnings = [] }) =>
+    [text, ...[...notes, ...warnings].map(note => `${note[0].toUpperCase()}${note.slice(1)}.`)].join(' ');
+
+// Like the command line, the node accepts a creation that changes nothing.
+export const created = reply => withNotes(reply.new ? 'Created.' : 'It exists already, with these settings.', reply);
+
 // props: label, run(fields of the form) -> what to show; optional: question (asked first), title, onInput,
 // danger (the change destroys something), replaces (the feed of the values that the form shows and replaces)
 export class Action extends Component {

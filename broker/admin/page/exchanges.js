@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // The list of exchanges with their rates and bindings, and the page of one.
-import { Action, Folded } from './action.js';
+import { Action, created, Folded } from './action.js';
 import { BindingTable, exchangeLink, exchangeName, exchangesPath, kind, NewBinding } from './bindings.js';
 import { since } from './feed.js';
 import { Check, Choice, Field, HostChoice, Lines, pairsOf, tableOf } from './fields.js';
 import { brief, list, Name, plural, queueText, rate } from './format.js';
 import { html } from './html.js';
 import { leave, link, query } from './place.js';
-import { api, expectMissing, post, send } from './request.js';
+import { api, exact, post } from './request.js';
 import { Search, Section, Subject } from './section.js';
 import { Found, Table } from './table.js';
 
@@ -24,17 +24,14 @@ const columns = [['Exchange', exchangeLink, 'name'], ['Type', kind], ['In /s', x
     ['Out /s', x => rate(x.routed_per_s), 'number'], ['Unroutable /s', x => rate(x.unroutable_per_s), 'number'],
     ['Unroutable, with a recent key', unroutable, 'name']];
 
-async function create({ vhost, name, type, internal, args }) {
-    await expectMissing(api`exchanges/${vhost}/${name}`);
-    await send('PUT', api`exchanges/${vhost}/${name}`, { type, durable: true, internal: Boolean(internal), arguments: tableOf(args) });
-    return 'Created.';
-}
+const create = ({ vhost, name, type, alternate, internal }) =>
+    post('api/v1/exchanges', { vhost, name, type, alternate: alternate || undefined, internal: Boolean(internal) }).then(created);
 
 const NewExchange = ({ hosts, place }) => hosts?.length > 0 && html`<${Folded} label="New exchange"><${Action} label="Create" run=${create}>
     <${Field} label="Name" name="name" required />
     <${HostChoice} hosts=${hosts} place=${place} />
     <${Choice} label="Type" name="type" options=${['direct', 'topic', 'fanout', 'headers']} />
-    <${Lines} label="Arguments" name="args" example="alternate-exchange=NAME" />
+    <${Field} label="Alternate exchange" name="alternate" placeholder="gets the messages that match no binding" />
     <${Check} label="Internal: only other exchanges publish to it" name="internal" />
 <//><//>`;
 
@@ -68,7 +65,7 @@ async function publish(path, { key, body, headers, properties }) {
 }
 
 function Actions({ x, may, feed }) {
-    const name = exchangeName(x), path = api`exchanges/${x.vhost}/${name}`;
+    const name = exchangeName(x), path = exact(api`exchanges/${x.vhost}/${name}`, x.mailroom_escaped);
     const publishes = may.publish && !x.internal, deletes = may.manage && !builtIn.has(name);
     return (publishes || deletes) && html`<${Section} title="Actions" feed=${feed} body=${() => html`<div class="actions">
         ${publishes && html`<${Action} title="Publish a message" label="Publish" run=${fields => publish(path, fields)}>
@@ -77,7 +74,8 @@ function Actions({ x, may, feed }) {
             <${Lines} label="Headers" name="headers" />
             <${Lines} label="Properties" name="properties" example="content_type=text/plain" />
         <//>`}
-        ${deletes && html`<${Action} danger title="Delete the exchange" label="Delete" run=${() => send('DELETE', path).then(() => leave({ page: 'exchanges' }))}
+        ${deletes && html`<${Action} danger title="Delete the exchange" label="Delete"
+            run=${() => post(api`v1/exchanges/${x.name}/delete`).then(() => leave({ page: 'exchanges' }))}
             question=${`Delete the exchange ${queueText(name, { vhost: x.vhost })} with ${plural(x.bindings.length && feed.value.total, 'binding')}?`}>
             <p>Delete the exchange and its bindings. Queues keep their messages.</p><//>`}
     </div>`} />`;
@@ -92,9 +90,9 @@ export const exchangePage = {
         return html`<${Subject} kind="exchange" name=${name} vhost=${x.vhost} feed=${feed} missing=${feed.value && !x}>
             <${Section} title="Exchange" feed=${feed} body=${() => html`<${Table} caption="Exchange" columns=${columns.slice(1)} rows=${[x]} />`} />
             ${name !== 'amq.default' && html`<${Section} title="Bindings" feed=${feed} body=${() => html`
-                ${may.bind_from && html`<${NewBinding} vhost=${x.vhost} source=${name}>
-                    <${Choice} label="To" name="type" options=${[['q', 'a queue'], ['e', 'an exchange']]} />
-                    <${Field} label="Its name" name="destination" required /><//>`}
+                ${may.bind_from && html`<${NewBinding} path=${api`v1/exchanges/${may.name}`}>
+                    <${Choice} label="To" name="kind" options=${[['queue', 'a queue'], ['exchange', 'an exchange']]} />
+                    <${Field} label="Its name" name="name" required /><//>`}
                 <${BindingTable} feed=${feed} without=${['Exchange', 'Type']} empty="Nothing is bound to this exchange." />`} />`}
             ${x && html`<${Actions} x=${x} may=${may} feed=${feed} />`}
         <//>`;

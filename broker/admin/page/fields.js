@@ -18,6 +18,30 @@ export function Choice({ label, options, value, ...select }) {
 
 export const HostChoice = ({ hosts, place }) => html`<${Choice} label="In virtual host" name="vhost" options=${hosts} value=${place.vhost} />`;
 
+// ---- times ----
+
+const DATE_AND_TIME = /^(\d{4})[-/](\d\d?)[-/](\d\d?)(?:(?:\s*T|\s+)(\d\d?):(\d\d?)(:\d\d?(?:[.,]\d+)?)?)?$/i, TIME_OF_DAY = /^(\d\d?):(\d\d)(:\d\d)?$/;
+const two = number => String(number).padStart(2, '0');
+const dayOf = date => `${date.getFullYear()}-${two(date.getMonth() + 1)}-${two(date.getDate())}`;
+
+function offsetOf(date) {
+    const minutes = Math.abs(date.getTimezoneOffset());
+    return `${date.getTimezoneOffset() > 0 ? '-' : '+'}${two(Math.floor(minutes / 60))}:${two(minutes % 60)}`;
+}
+
+// In the browser's zone, and in a form that can be typed again.
+export const localTime = date => `${dayOf(date)} ${date.toLocaleTimeString('en-GB')}${offsetOf(date)}`;
+
+// Adds the browser's zone to a time that has none, and the latest such day to a time of day. Other texts stay, and the node checks all.
+export function withZone(text) {
+    const time = text.match(TIME_OF_DAY), day = new Date();
+    if (time && new Date().setHours(time[1], time[2], 0, 0) > day)
+        day.setDate(day.getDate() - 1);
+    const [, year, month, date, hour = 0, minute = 0, seconds = ''] = (time ? `${dayOf(day)} ${text}` : text).match(DATE_AND_TIME) ?? [];
+    const offset = offsetOf(new Date(year, month - 1, date, hour, minute));
+    return year ? `${year}-${two(month)}-${two(date)}T${two(hour)}:${two(minute)}${seconds}${offset}` : text;
+}
+
 // ---- NAME=VALUE, one in each line ----
 
 export const pairsOf = text => text.split(/\r?\n/).filter(line => line.trim()).map(line => {

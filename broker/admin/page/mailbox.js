@@ -4,7 +4,7 @@ import { BindingTable, exchangesPath, NewBinding } from './bindings.js';
 import { Field } from './fields.js';
 import { printable } from './format.js';
 import { html } from './html.js';
-import { Actions, DestructiveActions } from './mailbox_actions.js';
+import { Actions, DestructiveActions, filledAside } from './mailbox_actions.js';
 import { SettingsForm } from './mailbox_settings.js';
 import { History, retains, rightsOn, State, subscriptionsOf } from './mailbox_state.js';
 import { Matches } from './matches.js';
@@ -54,7 +54,7 @@ function Shortcut({ to }) {
     const jump = () => {
         const section = document.querySelector(`section[aria-label="${to}"]`);
         section.scrollIntoView();
-        section.querySelector('a, summary, select, input, textarea')?.focus({ preventScroll: true });
+        section.querySelector('a, summary, select, input, textarea, button')?.focus({ preventScroll: true });
     };
     return html`<button onClick=${jump}>${to}</button>`;
 }
@@ -76,6 +76,7 @@ function Mailbox({ feeds, place }) {
     const [purgeable, deletable] = ['drain', 'manage'].map(right => subscriptions.filter(name => rightsOn(name, rightsOf(feeds))[right]));
     const mayRewind = name => rightsOn(name, may).manage && (!stream || may.consume || may.bind_from);
     const rewindable = retains(feed.value) ? subscriptionsOf(feed.value).map(s => s.name).filter(mayRewind) : [];
+    const aside = filledAside(place.mailbox, feeds.explain?.value?.findings);
     const acts = may.publish || may.redrive || rewindable.length > 0;
     const destroys = may.drain || may.manage || purgeable.length + deletable.length > 0;
     const below = [feeds.messages && 'Messages', may.consume && 'Search', 'Bindings', acts && 'Actions', destroys && 'Danger zone'].filter(Boolean);
@@ -86,12 +87,12 @@ function Mailbox({ feeds, place }) {
             may=${rightsOn(subscription, may)} stream=${stream} subscription=${subscription} />`}
         ${may.consume && html`<${Section} title="Search" feed=${feed} body=${() => html`<${Matches} key=${feed.path} path=${feed.path} may=${may} />`} />`}
         <${Section} title="Bindings" feed=${feeds.bindings} body=${() => html`
-            ${may.bind_to && html`<${NewBinding} vhost=${vhost} type="q" destination=${queue}><${Field} label="From exchange" name="source" required /><//>`}
+            ${may.bind_to && html`<${NewBinding} path=${feed.path}><${Field} label="From exchange" name="name" required /><//>`}
             <${BindingTable} feed=${feeds.bindings} without=${['Goes to']} empty="No exchange is bound to this mailbox." />`} />
         ${acts && html`<${Section} title="Actions" feed=${feed}
-            body=${() => html`<${Actions} path=${feed.path} mailbox=${feed.value} may=${may} rewindable=${rewindable} />`} />`}
+            body=${() => html`<${Actions} path=${feed.path} may=${may} aside=${aside} rewindable=${rewindable} />`} />`}
         ${destroys && html`<${Section} title="Danger zone" feed=${feed}
-            body=${() => html`<${DestructiveActions} path=${feed.path} mailbox=${feed.value} may=${may} purgeable=${purgeable} deletable=${deletable} />`} />`}
+            body=${() => html`<${DestructiveActions} path=${feed.path} mailbox=${feed.value} may=${may} aside=${aside} purgeable=${purgeable} deletable=${deletable} />`} />`}
         ${feeds.user.value?.admin && feeds.rights?.value && !acts && !destroys && html`<p class="empty">Actions need a permission on this mailbox,
             also for an administrator: <a href=${link({ user: feeds.user.value.name })}>set yours</a>.</p>`}
         ${feeds.user.value?.name === null && html`<p class="empty">Changes on this page need a login, and so a cluster with TLS.</p>`}

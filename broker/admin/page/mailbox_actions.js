@@ -1,18 +1,21 @@
 // SPDX-License-Identifier: Apache-2.0
 // The forms that publish, move, replay and delete messages, and delete a mailbox. `may` is the reply of api/v1/rights.
-import { Action } from './action.js';
-import { Choice, Field, Lines, pairsOf } from './fields.js';
+import { Action, withNotes } from './action.js';
+import { Choice, Field, Lines, localTime, pairsOf, withZone } from './fields.js';
 import { plural, printable, queueText } from './format.js';
 import { html } from './html.js';
-import { leave } from './place.js';
+import { leave, link } from './place.js';
 import { api, post, send } from './request.js';
+
+// The stored name of the mailbox's aside, if the findings of `explain` say that it holds messages.
+export const filledAside = (mailbox, findings = []) =>
+    findings.some(f => f.code === 'aside' && f.text.includes(`'${mailbox}.aside'`)) && `${mailbox}.aside`;
 
 export const SetAside = ({ mailbox, subscription, place }) => html`<${Action} label="Set aside"
     run=${() => post(api`v1/mailboxes/${mailbox}/set-aside`, { subscription, place }).then(({ target }) => leave({ mailbox: target }))} />`;
 
 async function publish(path, { body, key, headers }) {
-    await post(`${path}/publish`, { body, key, headers: pairsOf(headers).map(([name, value]) => ({ name, value })) });
-    return 'Published.';
+    return withNotes('Published.', await post(`${path}/publish`, { body, key, headers: pairsOf(headers).map(([name, value]) => ({ name, value })) }));
 }
 
 // The origins that the user agrees to trust, after reading them.
@@ -34,12 +37,11 @@ function partlyMoved(error) {
     throw new Error([`Moved ${plural(error.value.moved, 'message')}.`, ...causes].join(' '));
 }
 
-async function redrive(path, vhost, fields) {
+async function redrive(path, fields) {
     const to = fields.to.trim();
     if (to && !window.confirm(`Move the messages to ${to}, wherever they died? They lose their origins, and every subscription there gets them.`))
         return '';
-    const { moved, stayed = [] } = await post(`${path}/redrive`, { to: to || undefined, count: Number(fields.most) || undefined,
-        vhost: vhost === '/' || to.startsWith('vh.') ? undefined : vhost,
+    const { moved, stayed = [] } = await post(`${path}/redrive`, { [to.startsWith('vh.') ? 'to' : 'to_queue']: to || undefined, count: Number(fields.most) || undefined,
         trust: fields.unverified && !to ? await trustedOrigins(path) : undefined }).catch(partlyMoved);
     return [`Moved ${plural(moved, 'message')}.`, ...stayed.map(stayedText)].join(' ');
 }
@@ -51,11 +53,9 @@ async function remove(path) {
     const stored = mailbox.partitions.reduce((sum, p) => sum + p.messages + p.scheduled + (p.retained ?? 0), 0);
     if (!window.confirm(`Delete ${queueText(mailbox.name, mailbox)} with ${known ? plural(stored, 'stored message') : 'all its messages'}? This cannot be undone.`))
         return;
-    await send('DELETE', api`queues/${mailbox.vhost}/${mailbox.queue}?if-empty=${known && !stored}`);
+    await post(`${path}/delete`, { if_empty: known && !stored });
     leave({});
 }
-
-export const withNotes = (text, { notes = [] }) => [text, ...notes.map(note => `${note[0].toUpperCase()}${note.slice(1)}.`)].join(' ');
 
 // Returns the reply, or undefined if the user declines question(the dry run's reply).
 export async function postAfterDryRun(path, input, question) {
@@ -63,49 +63,40 @@ export async function postAfterDryRun(path, input, question) {
     return window.confirm(printable(withNotes(question(preview), preview))) ? post(path, input) : undefined;
 }
 
-const replayText = r => `${plural(r.messages, 'message')}${r.starts_us ? ` from ${new Date(r.starts_us / 1000).toISOString()} on` : ''}`;
+const replayText = r => `${plural(r.messages, 'message')}${r.starts_us ? ` from ${localTime(new Date(r.starts_us / 1000))} on` : ''}`;
 
 async function rewind(path, { subscription, from }) {
-    const rewound = await postAfterDryRun(`${path}/rewind`, { subscription, from: from.trim() }, r => `Replay ${replayText(r)} to ${subscription}?`);
+    const rewound = await postAfterDryRun(`${path}/rewind`, { subscription, from: withZone(from.trim()) }, r => `Replay ${replayText(r)} to ${subscription}?`);
     return rewound ? withNotes(`Replaying ${replayText(rewound)}.`, rewound) : '';
 }
 
-// rewindable: names of subscriptions
-export const Actions = ({ path, mailbox, may, rewindable }) => html`<div class="actions">
+// aside: see filledAside. rewindable: names of subscriptions
+export const Actions = ({ path, may, aside, rewindable }) => html`<div class="actions">
     ${may.publish && html`<${Action} title="Publish a message" label="Publish" run=${fields => publish(path, fields)}>
         <label>Body<textarea name="body" rows="2" /></label>
         <${Field} label="Key" name="key" />
         <${Lines} label="Headers" name="headers" />
     <//>`}
-    ${may.redrive && html`<${Action} title="Move messages" label="Redrive" run=${fields => redrive(path, mailbox.vhost, fields)}>
+    ${may.redrive && html`<${Action} title="Move messages" label="Redrive" run=${fields => redrive(path, fields)}>
         <p>Send dead letters back to where they died, or move the waiting messages to another mailbox.</p>
+        ${aside && html`<p>The failed messages of this mailbox are in its aside: <a href=${link({ mailbox: aside })}>redrive them there</a>.</p>`}
         <${Field} label="Target" name="to" placeholder="where each one died" />
         <${Field} label="At most" name="most" type="number" min="1" max="100000" placeholder="100000" />
         <${Choice} label="Unverified origins" name="unverified" options=${[['', 'stay here'], ['ask', 'list them, then move']]} />
     <//>`}
     ${rewindable.length > 0 && html`<${Action} title="Rewind a subscription" label="Rewind" run=${fields => rewind(path, fields)}>
-        <p>Deliver retained messages again. You see their number first. "new" ends a replay.</p>
+        <p>Deliver retained messages again. You see their number first. "new" ends a replay. A time is in the zone of your browser.</p>
         <${Choice} label="Subscription" name="subscription" options=${rewindable} />
-        <${Field} label="From" name="from" required placeholder="1h, first, an offset or 2026-01-31T12:00Z" />
+        <${Field} label="From" name="from" required placeholder="1h, first, an offset, 16:00 or 2026-01-31 16:00" />
     <//>`}
 </div>`;
 
-// Returns the route of the queue STREAM/NAME. An ordinary queue of that name would get the request instead.
-async function subscriptionPath({ name, vhost }, subscription) {
-    const queue = `${name.replace(/^vh\.[^.]+\./, '')}/${subscription}`;
-    const { mailboxes } = await send('GET', api`v1/mailboxes?vhost=${vhost}&search=${queue}&limit=10000`);
-    if (mailboxes.some(m => m.queue === queue))
-        throw new Error(`Another queue is named ${queue}. Use the command line for this subscription.`);
-    return api`queues/${vhost}/${queue}`;
-}
-
-// label: Purge or Delete. route: follows the path of the queue.
-function SubscriptionAction({ mailbox, names, label, route = '', children }) {
+// label: Purge or Delete
+function SubscriptionAction({ path, mailbox, names, label, children }) {
     const run = async ({ subscription }) => {
         if (!window.confirm(`${label} the subscription ${subscription} of ${queueText(mailbox.name, mailbox)}? This cannot be undone.`))
             return '';
-        await send('DELETE', await subscriptionPath(mailbox, subscription) + route);
-        return `${label}d ${subscription}.`;
+        return withNotes(`${label}d ${subscription}.`, await post(`${path}/${label.toLowerCase()}`, { subscription }));
     };
     return names.length > 0 && html`<${Action} danger title=${`${label} a subscription`} label=${label} run=${run}>
         <p>${children} The stream's history and its other subscriptions stay.</p>
@@ -113,15 +104,17 @@ function SubscriptionAction({ mailbox, names, label, route = '', children }) {
     <//>`;
 }
 
+const ASIDE_STAYS = ' The failed messages stay in the aside.';
+
 // purgeable, deletable: names of a stream's subscriptions
-export const DestructiveActions = ({ path, mailbox, may, purgeable, deletable }) => html`<div class="actions">
-    <${SubscriptionAction} mailbox=${mailbox} names=${purgeable} label="Purge" route="/contents">It skips its waiting messages.<//>
-    <${SubscriptionAction} mailbox=${mailbox} names=${deletable} label="Delete">Its position is lost.<//>
+export const DestructiveActions = ({ path, mailbox, may, aside, purgeable, deletable }) => html`<div class="actions">
+    <${SubscriptionAction} path=${path} mailbox=${mailbox} names=${purgeable} label="Purge">It skips its waiting messages.<//>
+    <${SubscriptionAction} path=${path} mailbox=${mailbox} names=${deletable} label="Delete">Its position is lost.<//>
     ${may.drain && html`<${Action} danger title="Purge the messages" label="Purge" run=${() => post(`${path}/purge`).then(() => 'Purged.')}
         question=${`Delete all unsettled messages of ${queueText(mailbox.name, mailbox)}? This cannot be undone.`}>
-        <p>Delete all unsettled messages, also scheduled and retained ones, and those being processed.</p>
+        <p>Delete all unsettled messages, also scheduled and retained ones, and those being processed.${aside && ASIDE_STAYS}</p>
     <//>`}
     ${may.manage && html`<${Action} danger title=${mailbox.stream ? 'Delete the stream' : 'Delete the mailbox'} label="Delete" run=${() => remove(path)}>
-        <p>Its messages, subscriptions and bindings are deleted too.</p>
+        <p>Its messages, subscriptions and bindings are deleted too.${aside && ASIDE_STAYS}</p>
     <//>`}
 </div>`;

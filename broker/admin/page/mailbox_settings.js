@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The forms that create a mailbox and change its settings. `table` is the list of api/v1/settings.
-import { Action, Folded } from './action.js';
+import { Action, created, Folded } from './action.js';
 import { Choice, Field, HostChoice, Lines, tableOf } from './fields.js';
 import { Component, html } from './html.js';
 import { Priced, Warnings } from './price.js';
@@ -9,39 +9,62 @@ import { changedSettings, SettingFields, settingNote } from './setting_fields.js
 
 const rowsFor = (table, stream) => table.filter(row => !stream || row.streams);
 
-const defaults = row => ({ empty: row.choices ? 'default' : row.default || 'none' });
+const types = [['mailbox', 'mailbox'], ['stream', 'stream'], ['amqp', "queue with RabbitMQ's defaults, of the vhost's type"],
+    ['amqp-classic', "classic queue with RabbitMQ's defaults"], ['amqp-quorum', "quorum queue with RabbitMQ's defaults"],
+    ['amqp-stream', 'stream, as an AMQP program declares it']];
+const isOwn = type => !type.startsWith('amqp');
+
+const MAILBOX_NOTE = 'It retries a failed job after growing pauses, and keeps the jobs that are given up in NAME.aside.';
+const QUEUE_NOTE = 'Without a dead-letter target, this queue drops a job that its worker rejects. At a length limit from its arguments, it drops '
+    + 'the oldest jobs. A classic one retries a failed job without a pause. A repeated id is stored again.';
+
+const defaultsOf = type => row => ({ empty: row.choices || isOwn(type) ? 'default' : row.default || 'none' });
+
+function createMailbox({ vhost, name, type }, settings, dryRun) {
+    return post('api/v1/mailboxes', { vhost, name: name.trim(), settings: { ...settings, ...type === 'stream' && { stream: 'true' } }, dry_run: dryRun });
+}
+
+async function createQueue({ vhost, name, type, args }, settings, dryRun) {
+    const [, queueType] = type.split('-');
+    const input = { settings, arguments: { ...queueType && { 'x-queue-type': queueType }, ...tableOf(args) } };
+    return { ...await post(api`queues/${vhost}/${name.trim()}/settings?dry-run=${dryRun}`, input), new: true };
+}
 
 // With warnings, the first press only shows them.
 class Creation extends Component {
+    state = { type: 'mailbox' };
+
     create = async fields => {
-        const path = api`queues/${fields.vhost}/${fields.name.trim()}/settings`;
-        const input = { settings: changedSettings(this.props.table, fields, defaults),
-            arguments: { ...fields.type && { 'x-queue-type': fields.type }, ...tableOf(fields.args) } };
-        if (!this.state.warnings) {
-            const { warnings } = await post(`${path}?dry-run=true`, input);
+        const settings = changedSettings(this.props.table, fields, defaultsOf(fields.type));
+        const make = dryRun => (isOwn(fields.type) ? createMailbox : createQueue)(fields, settings, dryRun);
+        const shown = this.state.warnings ?? [];
+        if (!shown.length) {
+            const { warnings } = await make(true);
             if (warnings.length) {
                 this.setState({ warnings });
                 return '';
             }
         }
         this.setState({ warnings: null });
-        await post(path, input);
-        return 'Created.';
+        const reply = await make(false);
+        return created({ ...reply, warnings: reply.warnings.filter(text => !shown.includes(text)) });
     };
 
-    edited = ({ target }) => this.setState({ warnings: null, stream: target.form.elements.type.value === 'stream' });
+    edited = ({ target }) => this.setState({ warnings: null, type: target.form.elements.type.value });
 
-    render({ hosts, table, place }, { warnings, stream }) {
+    render({ hosts, table, place }, { warnings, type }) {
+        const stream = type.endsWith('stream');
+        const rows = rowsFor(table, stream).map(row => (isOwn(type) ? { ...row, help: row.mailbox_help } : row));
         return html`<${Action} label=${warnings ? 'Create anyway' : 'Create'} run=${this.create} onInput=${this.edited}>
             <div class="fields">
                 <${Field} label="Name" name="name" required />
                 <${HostChoice} hosts=${hosts} place=${place} />
-                <${Choice} label="Type" name="type"
-                    options=${[['', "queue of the vhost's type"], ['classic', 'classic queue'], ['quorum', 'quorum queue'], 'stream']} />
+                <${Choice} label="Type" name="type" options=${types} />
             </div>
+            ${!stream && (isOwn(type) ? html`<p class="quiet">${MAILBOX_NOTE}</p>` : html`<${Warnings} texts=${[QUEUE_NOTE]} />`)}
             <h4>Settings <span class="quiet">All are optional.</span></h4>
-            <${SettingFields} creates rows=${rowsFor(table, stream)} textsOf=${defaults} />
-            <${Lines} label="Arguments, as an AMQP program would declare them" name="args" example="x-max-length=1000" />
+            <${SettingFields} creates rows=${rows} textsOf=${defaultsOf(type)} />
+            ${!isOwn(type) && html`<${Lines} label="Arguments, as an AMQP program would declare them" name="args" example="x-max-length=1000" />`}
             <${Warnings} texts=${warnings} />
         <//>`;
     }
@@ -58,7 +81,7 @@ export class SettingsForm extends Component {
     textsOf = row => {
         const { own, in_force: inForce, origins } = this.props.settings;
         const note = origins[row.name] ? `Now ${inForce[row.name] || 'none'}, by ${origins[row.name]}.` : settingNote(this.props.mailbox, row.name);
-        return row.choices ? { empty: `${inForce[row.name]} (unchanged)`, note } : { empty: row.default ? 'default' : 'none', value: own[row.name], note };
+        return row.choices ? { empty: `${inForce[row.name]} (unchanged)`, resets: true, note } : { empty: row.default ? 'default' : 'none', value: own[row.name], note };
     };
 
     change = fields => {
@@ -66,7 +89,7 @@ export class SettingsForm extends Component {
         const settings = changedSettings(table, fields, this.textsOf);
         if (!Object.keys(settings).length)
             throw new Error('No field was changed.');
-        return ['PUT', api`queues/${mailbox.vhost}/${mailbox.queue}/settings`, { settings }];
+        return ['POST', api`v1/mailboxes/${mailbox.name}/settings`, { settings }];
     };
 
     done = () => {

@@ -104,7 +104,7 @@ async function run() {
     }
 }
 
-const identity = to => JSON.stringify([to.page, pageAt(to).subject, to[pageAt(to).subject], to.in, to.operator]);
+const identity = to => JSON.stringify([to.page, pageAt(to).subject, to[pageAt(to).subject], to.in, to.operator, to.escaped]);
 
 function askAgain(names) {
     for (const name of names)

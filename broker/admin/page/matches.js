@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Finds the messages of a mailbox that have one id or key, and removes them after a dry run.
-import { Action } from './action.js';
+import { Action, withNotes } from './action.js';
 import { Check, Choice, Field } from './fields.js';
 import { count, plural, Text } from './format.js';
 import { Component, html } from './html.js';
-import { postAfterDryRun, withNotes } from './mailbox_actions.js';
+import { postAfterDryRun } from './mailbox_actions.js';
 import { beginning } from './messages.js';
 import { link, query } from './place.js';
 import { Warnings } from './price.js';

@@ -6,13 +6,13 @@ import { Host, Name } from './format.js';
 import { html } from './html.js';
 import { leave, link } from './place.js';
 import { Priced } from './price.js';
-import { api, expectMissing } from './request.js';
+import { api, exact, expectMissing } from './request.js';
 import { Search, Section, Subject } from './section.js';
 import { changedSettings, SettingFields } from './setting_fields.js';
 import { firstPage, Listed, Pairs } from './table.js';
 
 const routeOf = operator => (operator ? 'operator-policies' : 'policies');
-const pathOf = (operator, vhost, name) => api`${routeOf(operator)}/${vhost}/${name}`;
+const pathOf = ({ operator, in: vhost, policy, escaped }) => exact(api`${routeOf(operator)}/${vhost}/${policy}`, escaped);
 const listPath = (operator, place) =>
     `${firstPage(place.vhost ? api`${routeOf(operator)}/${place.vhost}` : api`${routeOf(operator)}`, place)}&settings=true`;
 
@@ -36,13 +36,13 @@ const bodyOf = (table, policy, fields) => ({ pattern: fields.pattern, 'apply-to'
     definition: tableOf(fields.definition), settings: changedSettings(table, fields, textsIn(policy)) });
 
 async function creation(table, fields) {
-    const path = pathOf(fields.operator, fields.vhost, fields.name.trim());
+    const path = pathOf({ operator: fields.operator, in: fields.vhost, policy: fields.name.trim() });
     await expectMissing(path);
     return ['PUT', `${path}/settings`, bodyOf(table, {}, fields)];
 }
 
 const columns = (operator, admin) => [
-    ['Policy', p => html`<a href=${admin ? link({ policy: p.name, in: p.vhost, operator }) : undefined}><${Name} text=${p.name} /></a><${Host} vhost=${p.vhost} />`, 'name'],
+    ['Policy', p => html`<a href=${admin ? link({ policy: p.name, in: p.vhost, operator, escaped: p.mailroom_escaped }) : undefined}><${Name} text=${p.name} /></a><${Host} vhost=${p.vhost} />`, 'name'],
     ['Pattern', p => html`<code><${Name} text=${p.pattern} /></code>`, 'name'],
     ['Applies to', p => p['apply-to']],
     ['Priority', p => p.priority, 'number'],
@@ -79,11 +79,11 @@ function Policy({ feeds: { policy: feed, settingsTable }, place }) {
                 <${PolicyFields} policy=${feed.value} table=${table} /><//>
         </div>`} />
         <${Section} title="Danger zone" feed=${feed} body=${() => html`<div class="actions">
-            <${Priced} danger title="Delete the policy" label="Delete" change=${() => ['DELETE', pathOf(place.operator, place.in, place.policy)]}
+            <${Priced} danger title="Delete the policy" label="Delete" change=${() => ['DELETE', pathOf(place)]}
                 done=${() => leave({ page: 'policies' })}>
                 <p>Its mailboxes return to their own settings, or get another policy.</p><//>
         </div>`} />
     <//>`;
 }
 
-export const policyPage = { feeds: place => ({ policy: [`${pathOf(place.operator, place.in, place.policy)}/settings`, 4000] }), Shown: Policy };
+export const policyPage = { feeds: place => ({ policy: [`${pathOf(place)}/settings`, 4000] }), Shown: Policy };

@@ -39,7 +39,7 @@ export class Priced extends Component {
     run = async fields => {
         const change = await this.props.change(fields), [method, path, input] = change;
         const shown = this.state.of === JSON.stringify(change) && this.state.price;
-        const price = await send(method, `${path}?dry-run=true`, input);
+        const price = await (path.startsWith('api/v1/') ? send(method, path, { ...input, dry_run: true }) : send(method, `${path}?dry-run=true`, input));
         const harmless = this.props.direct && !endangered(price).length && !price.warnings?.length;
         if (shown ? hasRisen(shown, price) : !harmless) {
             this.setState({ price, of: JSON.stringify(change) });

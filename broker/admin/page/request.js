@@ -9,6 +9,26 @@ export const address = path => new URL(path, location.origin + location.pathname
 // api`queues/${vhost}/${name}`
 export const api = (parts, ...names) => `api/${String.raw(parts, ...names.map(encodeURIComponent))}`;
 
+// RabbitMQ's routes need the bytes of a name. escaped: the node has written those that are not UTF-8 like \xff.
+export const exact = (path, escaped) => (escaped ? path.replace(/%5Cx([89a-f][0-9a-f])/g, '%$1') : path);
+
+// ---- virtual hosts whose stored names are shortened ----
+
+const SHORTENED = /(?<="(?:target_)?vhost":")[\w-]{36}_7f-[0-9a-f]{24}(?=")/g;
+const fullNames = new Map(); // by the shortened name
+
+// Replies show a host as the stored names have it. The cluster knows its full name, unless nobody has ever given that.
+async function withFullHosts(text, signal) {
+    if (text.match(SHORTENED)?.some(name => !fullNames.has(name))) {
+        const { value } = await request('api/v1/vhosts', { signal });
+        for (const [name, full] of Object.entries(value?.shortened ?? {}))
+            fullNames.set(name, full);
+    }
+    return text.replace(SHORTENED, name => JSON.stringify(fullNames.get(name) ?? name).slice(1, -1));
+}
+
+// ---- requests ----
+
 function errorOf({ status, ok }, value) {
     if (typeof value?.error === 'object')
         return value.error;
@@ -21,7 +41,7 @@ export async function request(path, options) {
         return { error: { code: 'INVALID', text: 'A browser cannot ask for the names "." and "..". Use the command line.' } };
     const reply = await fetch(address(path), { ...options, headers: { 'Content-Type': 'application/json', 'X-Mailroom-Dashboard': '1' } });
     const text = await reply.text();
-    const value = reply.headers.get('Content-Type') === 'application/json' ? JSON.parse(text) : text.trim() || null;
+    const value = reply.headers.get('Content-Type') === 'application/json' ? JSON.parse(await withFullHosts(text, options.signal)) : text.trim() || null;
     return { value, text, error: errorOf(reply, value), date: Date.parse(reply.headers.get('Date')) };
 }
 
@@ -53,11 +73,19 @@ export function saveFile(name, pieces) {
     setTimeout(() => URL.revokeObjectURL(href), CHANGE_MS_MAX);
 }
 
-// Replaces the login that the browser keeps by one that opens nothing. Only XMLHttpRequest can do that.
-export const logOut = () => new Promise((resolve, reject) => {
+// Replaces the login that the browser keeps, which only XMLHttpRequest can do. Gives the status of the reply; 0: none.
+const askAs = (path, user, password) => new Promise(resolve => {
     const asking = new XMLHttpRequest();
-    asking.open('GET', address('logout'), true, 'logged-out', '');
+    asking.open('GET', address(path), true, user, password);
     asking.timeout = CHANGE_MS_MAX;
-    asking.onloadend = () => (asking.status === 401 ? resolve() : reject(new Error('The node does not reply. Close the browser to log out.')));
+    asking.onloadend = () => resolve(asking.status);
     asking.send();
 });
+
+export const logIn = (user, password) => askAs('api/v1/user', encodeURIComponent(user), encodeURIComponent(password));
+
+// The new login opens nothing.
+export async function logOut() {
+    if (await askAs('logout', 'logged-out', '') !== 401)
+        throw new Error('The node does not reply. Close the browser to log out.');
+}

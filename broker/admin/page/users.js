@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // For administrators: the list of users, and the page of one with its permissions and limits.
-import { Action, Folded } from './action.js';
+import { Action, Folded, withNotes } from './action.js';
 import { Check, Choice, Field } from './fields.js';
 import { Name, printable } from './format.js';
 import { Component, html } from './html.js';
 import { Limits } from './limits.js';
 import { leave, link } from './place.js';
-import { api, expectMissing, send } from './request.js';
+import { api, logIn, post, send } from './request.js';
 import { Search, Section, Subject } from './section.js';
 import { firstPage, Listed, Table } from './table.js';
 
@@ -22,9 +22,15 @@ const UserFields = ({ user }) => html`
 const bodyOf = ({ password, ...checked }) => ({ password: password || undefined, tags: Object.keys(checked).map(key => key.split(',').at(-1)) });
 
 async function create({ name, ...fields }) {
-    await expectMissing(api`users/${name}`);
-    await send('PUT', api`users/${name}`, bodyOf(fields));
+    await post('api/v1/users', { name, new: true, ...bodyOf(fields) });
     leave({ user: name });
+}
+
+async function save(name, fields, own) {
+    const reply = await post('api/v1/users', { name, ...bodyOf(fields) });
+    if (own && fields.password)
+        await logIn(name, fields.password);
+    return withNotes('Saved.', reply);
 }
 
 const columns = [
@@ -93,7 +99,7 @@ export const userPage = {
             <${Rules} feed=${feed} />
             <${Section} title="User" feed=${feed} body=${() => html`<div class="actions">
                 <${Action} title="Password and tags" label="Save" replaces=${feed} question=${own && 'Change your own login? You may lose access.'}
-                    run=${fields => send('PUT', feed.path, bodyOf(fields)).then(() => 'Saved.')}>
+                    run=${fields => save(place.user, fields, own)}>
                     <${UserFields} user=${feed.value} /><//>
                 <${Limits} feed=${userLimits} labels=${{ 'max-connections': 'Connections', 'max-channels': 'Channels' }} />
                 <${Action} danger title="Delete the user" label="Delete" question=${`Delete ${own ? 'your own' : 'the'} user ${printable(place.user)}?`}

@@ -7,7 +7,7 @@ import { html } from './html.js';
 import { Limits } from './limits.js';
 import { leave, link } from './place.js';
 import { Priced } from './price.js';
-import { api, expectMissing, saveFile, send, textAt } from './request.js';
+import { api, exact, expectMissing, saveFile, send, textAt } from './request.js';
 import { Search, Section, Subject } from './section.js';
 import { firstPage, Listed } from './table.js';
 
@@ -26,8 +26,8 @@ async function create({ name, ...host }) {
 }
 
 // Only what was edited is sent, because a host without a default queue type shows "classic".
-async function save(name, host, fields) {
-    await send('PUT', api`vhosts/${name}`, Object.fromEntries(Object.entries(fields).filter(([key, text]) => text !== String(host[key]))));
+async function save(path, host, fields) {
+    await send('PUT', path, Object.fromEntries(Object.entries(fields).filter(([key, text]) => text !== String(host[key]))));
     return 'Saved.';
 }
 
@@ -36,7 +36,7 @@ const Download = ({ path, children }) => html`<${Action} title="Definitions" lab
     <p>A file in RabbitMQ's format, without messages: use <code>mailroom backup</code> for those. ${children}</p><//>`;
 
 const columns = [
-    ['Virtual host', v => html`<a href=${link({ host: v.name })}><${Name} text=${v.name} /></a>`, 'name'],
+    ['Virtual host', v => html`<a href=${link({ host: v.name, escaped: v.mailroom_escaped })}><${Name} text=${v.name} /></a>`, 'name'],
     ['Description', v => v.description, 'name'],
     ['Default queue type', v => v.default_queue_type],
     ['Waiting', v => brief(v.messages_ready), 'number'],
@@ -53,16 +53,18 @@ export const hostsPage = {
         <div class="actions"><${Download} path="api/definitions">It has the users' logins, so keep it private.<//></div>`,
 };
 
+const pathOf = (route, { host, escaped }) => exact(api`${route}/${host}`, escaped);
+
 export const hostPage = {
-    feeds: ({ host }) => ({ host: [api`vhosts/${host}?columns=description,tags,default_queue_type`, 4000],
-        hostLimits: [api`vhost-limits/${host}`, 4000] }),
+    feeds: place => ({ host: [`${pathOf('vhosts', place)}?columns=description,tags,default_queue_type`, 4000],
+        hostLimits: [pathOf('vhost-limits', place), 4000] }),
     Shown: ({ feeds: { host: feed, hostLimits }, place }) => html`<${Subject} kind="virtual host" name=${place.host} feed=${feed}>
         <${Section} title="Virtual host" feed=${feed} body=${() => html`<div class="actions">
-            <${Action} title="Settings" label="Save" replaces=${feed} run=${fields => save(place.host, feed.value, fields)}>
+            <${Action} title="Settings" label="Save" replaces=${feed} run=${fields => save(pathOf('vhosts', place), feed.value, fields)}>
                 <${HostFields} host=${feed.value} /><//>
             <${Limits} feed=${hostLimits} labels=${limitLabels} />
-            <${Download} path=${api`definitions/${place.host}`} />
-            ${place.host !== '/' && html`<${Priced} danger title="Delete the virtual host" label="Delete" destroys change=${() => ['DELETE', api`vhosts/${place.host}`]}
+            <${Download} path=${pathOf('definitions', place)} />
+            ${place.host !== '/' && html`<${Priced} danger title="Delete the virtual host" label="Delete" destroys change=${() => ['DELETE', pathOf('vhosts', place)]}
                 done=${() => leave({ page: 'hosts', vhost: undefined })}>
                 <p>Its queues, messages, exchanges, policies and permissions go with it.</p><//>`}
         </div>`} />

@@ -22,6 +22,7 @@ unsigned error_status(const mr_error *error) {
         return 403;
     case MR_ENOTFOUND:
         return 404;
+    case MR_EEXISTS:
     case MR_EFULL:
     case MR_EUNSAFE:
     case MR_EVERSION:

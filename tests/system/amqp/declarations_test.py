@@ -84,8 +84,8 @@ class Operators(Protocols):
         self.assertEqual(self.declare('queues', exclusive=True), (200, 200, 204))
 
     def test_an_exchange_from_the_dashboard_is_an_operators(self):
-        headers = {'Content-Type': 'application/json', 'X-Mailroom-Dashboard': '1'}
-        self.node.http(f'/api/exchanges/%2F/{self.name}', method='PUT', data=b'{"type": "topic"}', headers=headers)
+        body = json.dumps({'name': self.name, 'vhost': '/', 'type': 'topic'}).encode()
+        self.node.http('/api/v1/exchanges', method='POST', data=body, headers={'Content-Type': 'application/json'})
         self.assertEqual(self.declare('exchanges', type='topic', durable=False, auto_delete=True), EXCHANGE_ACCEPTED)
         self.assertEqual(self.declare('exchanges', type='direct'), (406, 409, 400))
 

@@ -18,7 +18,7 @@ WAIT_MS = ctypes.c_int64(harness.PATIENCE * 1000)
 SAMPLES = {'': 'true', 'N': '2', 'DUR': '90s', 'SIZE': '64MiB', 'MIN..MAX': '1s..5m'}  # by the word in the help
 OF_QUEUES = {'name', 'queue', 'declared_name', 'limit_ready'}  # the form and AMQP create queues
 BY_DEFAULT_EXCHANGE = {'dead-letter', 'dead-letter-key'}  # their arguments also set dead-letter-exchange
-WITH_CAUTIONS = 'cli', 'apply', 'form'
+WITH_CAUTIONS = 'cli', 'apply', 'form', 'api'
 
 
 class Error(ctypes.Structure):
@@ -75,6 +75,10 @@ class Ways(harness.Case):
         reply = trials.http(method, f'/api/queues/%2F/@/settings{query}', settings=form_texts(words))(self.node, name)
         return json.loads(reply)['warnings'] if reply else []
 
+    def by_api(self, name, words, **more):
+        reply = trials.http('POST', '/api/v1/mailboxes', name='@', settings=form_texts(words), **more)(self.node, name)
+        return json.loads(reply)['warnings']
+
     def by_c(self, name, words, call='mr_mailbox_ensure_with'):
         texts, error = [text.encode() for pair in words.items() for text in pair], Error()
         if getattr(self.library, call)(self.client, name.encode(), (ctypes.c_char_p * len(texts))(*texts),
@@ -90,8 +94,9 @@ class Ways(harness.Case):
 
     def create(self, name, words):
         """Creates NAME.WAY on each way that knows the words. Returns the ways, and the cautions that all give."""
-        ways = ['cli', 'apply', 'c'] + ['form'] * (set(form_texts(words)) <= set(self.fields))
+        ways = ['cli', 'apply', 'c', 'api'] + ['form'] * (set(form_texts(words)) <= set(self.fields))
         cautions = {way: getattr(self, f'by_{way}')(f'{name}.{way}', words) for way in ways}
+        self.assertEqual(self.by_api(f'{name}.tried', words, dry_run=True), cautions['api'])
         if 'form' in ways:
             self.assertEqual(self.by_form(f'{name}.tried', words, query='?dry-run=true'), cautions['form'])
         for way in set(ways) & set(WITH_CAUTIONS):

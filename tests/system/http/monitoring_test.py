@@ -51,7 +51,7 @@ class Monitoring(harness.Case):
         self.assertEqual(routes | {'GET node'}, documented('docs/reference/json-api.md', 'JSON API'))
         self.cluster.cli('mailbox create n1')
         for method, path in map(str.split, routes):
-            status = 200 if method == 'GET' else 405
+            status = 200 if f'GET {path}' in routes else 405
             harness.until(lambda: self.cluster['n1'].http('/api/v1/' + path.replace('NAME', 'n1'))[0] == status, path)
 
     def test_a_scrape_says_that_it_lacks_rights(self):
