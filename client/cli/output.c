@@ -60,6 +60,10 @@ static void on_notice(void *cli, int kind, const mr_error *detail) {
         cli_warn(cli, "%s", detail->text);
 }
 
+static void on_warning(void *cli, const char *text) {
+    cli_warn(cli, "%s", text);
+}
+
 int cli_open(struct cli *cli, size_t buffer_bytes, mr_client **client) {
     mr_client_options o = {.struct_size = sizeof o,
                            .servers = cli->server,
@@ -72,6 +76,7 @@ int cli_open(struct cli *cli, size_t buffer_bytes, mr_client **client) {
                            .heartbeat_timeout_ms = cli->heartbeat_timeout_ms,
                            .flags = cli->client_flags};
     mr_error error;
+    warnings_direct(on_warning, cli);
     int code = mr_client_open(&o, client, &error);
     if (code == MR_EINVALID)
         return args_wrong(cli, options_of_client(cli), "%s", error.text);
@@ -265,6 +270,10 @@ int cli_fail(const struct cli *cli, const mr_error *error) {
     if (cli->json)
         json_print(json_pack("{s:o}", "error", json_error(error)));
     return exit_code_of(error->code);
+}
+
+int cli_fail_guarded(const struct cli *cli, const mr_error *error) {
+    return error->code == MR_EINVALID ? args_wrong(cli, "refused", "%s", error->text) : cli_fail(cli, error);
 }
 
 int cli_failed(const struct cli *cli, int code, const char *format, ...) {

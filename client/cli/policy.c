@@ -9,6 +9,7 @@
 #include "client/definitions/document.h"
 #include "client/json/policy.h"
 #include "client/lib/admin/admin.h"
+#include "model/mistakes.h"
 #include "model/policies.h"
 
 static bool priority_parse(void *out, const char *text) {
@@ -62,12 +63,6 @@ static int set(struct cli *cli, char **argv) {
     if (fixed)
         return args_wrong(cli, fixed->option,
                           "is fixed when a mailbox is created, so a policy cannot set it");
-    if (alternate && (of_operator || (target != POLICY_TO_ALL && target != POLICY_TO_EXCHANGES)))
-        return args_wrong(cli, "--alternate", "needs " POLICY_ALTERNATE_NEEDS);
-    if (s.request.named && target == POLICY_TO_EXCHANGES)
-        return args_wrong(cli, "--apply-to", "exchanges have no settings but --alternate");
-    if (strategy >= 0 && (target == POLICY_TO_CLASSIC || target == POLICY_TO_EXCHANGES))
-        return args_wrong(cli, "--dead-letter-strategy", "a policy has it only for quorum queues");
     if (!expression_check(p.items[1], why, sizeof why))
         return args_wrong(cli, "PATTERN", "'%.200s' is not a valid regular expression: %s", p.items[1], why);
     if ((code = settings_connect(cli, &targets, &s.request.values)) != EXIT_DONE)
@@ -84,7 +79,9 @@ static int set(struct cli *cli, char **argv) {
     c.policy.settings = s.request.values;
     c.policy.target = (enum policy_target)target;
     c.policy.definition = definition_of(alternate, strategy, &definition);
-    code = change_run(cli, &c, consent, "set", c.policy.name);
+    const struct mistake mistake = policy_mistake(&c.policy);
+    code = mistake.refuses ? args_wrong(cli, "refused", "%s", mistake.text)
+                           : change_run(cli, &c, consent, "set", c.policy.name);
     encoder_free(&definition);
     return code;
 }

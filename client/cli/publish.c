@@ -153,19 +153,6 @@ static void publish_input(struct publish *p) {
     input_close(&in);
 }
 
-static void warn_of_settings(const struct publish *p) {
-    const mr_mailbox_info *m;
-    if (p->exchange || !p->receipted || !(p->id || p->priority) ||
-        mr_mailbox_show(p->cli->client, p->name, MR_TIMEOUT_DEFAULT, &m, NULL) != MR_OK)
-        return;
-    const struct mailbox_settings in_force = internal_in_force(m->declared);
-    if (p->id && !settings_id_window(&in_force))
-        cli_warn(p->cli, "--id has no effect on duplicates, because mailbox '%s' has no --dedup-window", p->name);
-    if (p->priority && !m->settings->priorities)
-        cli_warn(p->cli, "--priority has no effect, because mailbox '%s' has no --priorities", p->name);
-    mr_info_free(m);
-}
-
 static int report(struct publish *p) {
     uint64_t bad = p->refused + p->unknown;
     CHECK(p->receipted + bad == p->published);
@@ -233,7 +220,8 @@ static int publish_all(struct publish *p, const struct positionals *texts) {
     if (texts->count == 1)
         publish_input(p);
     cli_await_receipts(p->cli);
-    warn_of_settings(p);
+    if (p->receipted && !p->exchange)
+        guard_published(p->cli->client, p->name, p->id != NULL, p->priority != 0, MR_TIMEOUT_DEFAULT);
     return report(p);
 }
 

@@ -51,7 +51,7 @@ int settings_connect(struct cli *cli, const struct settings_targets *t, struct m
 
 void settings_args_apply(struct settings_args *a) {
     SETTINGS_FOREACH(row) { /* the parser itself stores flags and targets */
-        if (a->options[row - settings_table].given)
+        if (a->options[row - settings_table].given && !option_is_pair(row))
             a->request.named |= setting_bit(row);
     }
     request_complete(&a->request);

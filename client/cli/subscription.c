@@ -1,32 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 #include <inttypes.h>
 #include <stdio.h>
-#include <string.h>
 
-#include "base/minmax.h"
 #include "client/cli/cli.h"
-#include "client/lib/tools/tools.h"
-#include "model/status/states.h"
 
 static const char *const from_names[] = {"new", "first", "offset", "time"};
-
-static bool exists(const struct cli *cli, const char *mailbox, const char *name) {
-    const mr_subscription_list *all;
-    bool is_listed = false;
-    if (mr_subscriptions(cli->client, mailbox, MR_TIMEOUT_DEFAULT, &all, NULL) != MR_OK)
-        return false;
-    for (size_t i = 0; i < all->count; i++)
-        is_listed |= strcmp(all->subscriptions[i]->name, name) == 0;
-    mr_info_free(all);
-    return is_listed;
-}
-
-void cli_check_replay(const struct cli *cli, const char *mailbox, struct from_arg from) {
-    enum { CHECK_MS_MAX = 2000 };
-    char text[MR_ERROR_TEXT_BYTES];
-    if (replay_is_incomplete(cli->client, mailbox, from.from, from.value, MIN(cli->timeout_ms, CHECK_MS_MAX), text))
-        cli_warn(cli, "%s", text);
-}
 
 static int create(struct cli *cli, char **argv) {
     struct from_arg from = {MR_FROM_NEW, 0};
@@ -37,18 +15,10 @@ static int create(struct cli *cli, char **argv) {
     int code = cli_begin(cli, args, argv, &p, "MAILBOX NAME");
     if (code != EXIT_DONE)
         return code;
-    char warning[VALUE_WARNING_BYTES];
-    if (from_misleads(&from, warning))
-        cli_warn(cli, "--from %s", warning);
     mr_error error;
-    bool replays_nothing = from.from != MR_FROM_NEW && exists(cli, p.items[0], p.items[1]);
     if (mr_subscription_create(cli->client, p.items[0], p.items[1], from.from, from.value, MR_TIMEOUT_DEFAULT,
                                &error) != MR_OK)
         return cli_fail(cli, &error);
-    if (replays_nothing)
-        cli_warn(cli, "the subscription exists already, so nothing is replayed; see 'mailroom subscription rewind'");
-    else
-        cli_check_replay(cli, p.items[0], from);
     return cli_done(cli, "created", p.items[1]);
 }
 
@@ -70,15 +40,12 @@ static int run_rewind(struct cli *cli, char **argv) {
                                {.kind = ARG_END}};
     struct positionals p;
     const mr_rewound *rewound;
-    char warning[VALUE_WARNING_BYTES];
     mr_error error;
     int code = args_names(cli, args, argv, &p, "MAILBOX NAME");
     if (code == EXIT_DONE)
         code = has_from ? cli_client(cli, 0) : args_wrong(cli, "--from", "required, expected " FROM_EXPECTED);
     if (code != EXIT_DONE)
         return code;
-    if (from_misleads(&from, warning))
-        cli_warn(cli, "--from %s", warning);
     if (mr_subscription_rewind(cli->client, p.items[0], p.items[1], from.from, from.value, dry_run ? MR_DRY_RUN : 0,
                                MR_TIMEOUT_DEFAULT, &rewound, &error) != MR_OK)
         return cli_fail(cli, &error);
@@ -91,44 +58,15 @@ static int run_rewind(struct cli *cli, char **argv) {
     return code;
 }
 
-/* before: the mailbox with the subscription. */
-static void report_deletion(const struct cli *cli, const mr_mailbox_info *before, const char *name) {
-    uint64_t unsettled = 0, orphans = 0;
-    bool uncounted = false;
-    for (size_t i = 0; i < before->partitions_count; i++) {
-        const mr_partition_info *p = before->partitions[i];
-        uncounted |= p->no_reply || !state_is(p->state, STATE_OK);
-        for (size_t k = 0; k < p->subscriptions_count; k++) {
-            const mr_subscription_state *s = p->subscriptions[k];
-            if (strcmp(s->name, name) == 0)
-                unsettled += s->ready + s->leased + s->delayed + s->dying;
-        }
-        orphans += p->subscriptions_count == 1 ? p->scheduled : 0;
-    }
-    if (unsettled)
-        cli_warn(cli, "this removes %" PRIu64 " unsettled message%s of the subscription", unsettled,
-                 unsettled == 1 ? "" : "s");
-    if (orphans)
-        cli_warn(cli, "no subscription is left for %" PRIu64 " scheduled message%s: create one before %s due",
-                 orphans, orphans == 1 ? "" : "s", orphans == 1 ? "it is" : "they are");
-    if (uncounted)
-        cli_warn(cli, "a partition could not count the subscription's messages; they are removed too");
-}
-
 static int delete (struct cli *cli, char **argv) {
     struct positionals p;
     int code = cli_begin(cli, NULL, argv, &p, "MAILBOX NAME");
     if (code != EXIT_DONE)
         return code;
     mr_error error;
-    const mr_mailbox_info *before = NULL;
-    if (mr_mailbox_show(cli->client, p.items[0], MR_TIMEOUT_DEFAULT, &before, &error) == MR_ETIMEOUT)
+    if (mr_subscription_delete(cli->client, p.items[0], p.items[1], MR_TIMEOUT_DEFAULT, &error) != MR_OK)
         return cli_fail(cli, &error);
-    code = mr_subscription_delete(cli->client, p.items[0], p.items[1], MR_TIMEOUT_DEFAULT, &error);
-    if (code == MR_OK && before)
-        report_deletion(cli, before, p.items[1]);
-    mr_info_free(before);
-    return code == MR_OK ? cli_done(cli, "deleted", p.items[1]) : cli_fail(cli, &error);
+    return cli_done(cli, "deleted", p.items[1]);
 }
 
 static int pause_or_resume(struct cli *cli, char **argv) {

@@ -126,19 +126,10 @@ static int rights_check_host(const struct cli *cli, const struct rights_args *r)
     return EXIT_DONE;
 }
 
-static int rights_check(const struct cli *cli, const char *user, struct rights_args *r) {
+static int rights_check(const struct cli *cli, struct rights_args *r) {
     bool names_bytes = r->bytes_max != QUOTA_KEPT;
     if ((r->mailboxes_max != QUOTA_KEPT || names_bytes) && !r->patterns[MANAGE].count)
         return args_wrong(cli, names_bytes ? "--max-bytes" : "--max-mailboxes", "expected --manage too");
-    if (r->password && strcmp(user, USER_ANONYMOUS) == 0)
-        return args_wrong(cli, "--password", "nobody logs in as '%s'", USER_ANONYMOUS);
-    for (int k = 0; k < RIGHTS; k++)
-        for (size_t i = 0; i < r->patterns[k].count; i++)
-            if (strncmp(r->patterns[k].items[i], ".*", 2) == 0)
-                cli_warn(cli,
-                         "--%s: a pattern is no regular expression: '.*' matches only names that begin with a "
-                         "dot, '*' matches all",
-                         right_names[k]);
     return r->password ? read_password(cli, r) : EXIT_DONE;
 }
 
@@ -407,12 +398,10 @@ static int create(struct cli *cli, char **argv) {
     if (code == EXIT_DONE && cli->vhost)
         code = rights_check_host(cli, &rights);
     if (code == EXIT_DONE)
-        code = rights_check(cli, p.items[0], &rights);
+        code = rights_check(cli, &rights);
     bool anonymous = code == EXIT_DONE && strcmp(p.items[0], USER_ANONYMOUS) == 0;
-    if (anonymous && path)
-        code = args_wrong(cli, "--credentials", "nobody logs in as '%s'", USER_ANONYMOUS);
     if (code == EXIT_DONE)
-        code = anonymous ? cli_client(cli, 0) : open_client(cli);
+        code = anonymous && !path ? cli_client(cli, 0) : open_client(cli);
     if (code != EXIT_DONE)
         return code;
     draft_init(&d, &(mr_user){.name = p.items[0]});
@@ -420,7 +409,7 @@ static int create(struct cli *cli, char **argv) {
     explicit_bzero(&rights.typed, sizeof rights.typed);
     if (code != EXIT_DONE)
         return code;
-    if (!anonymous && (path || !rights.password))
+    if (path || !(anonymous || rights.password))
         return create_with_key(cli, &d, path);
     mr_error error;
     if (mr_user_store(cli->client, &d.user, &d.access, &d.limits, MR_TIMEOUT_DEFAULT, &error) != MR_OK)
@@ -486,7 +475,7 @@ static int update(struct cli *cli, char **argv) {
     rights_table(&rights, args);
     int code = user_parse(cli, args, argv, &p);
     if (code == EXIT_DONE)
-        code = rights_check(cli, p.items[0], &rights);
+        code = rights_check(cli, &rights);
     bool any = rights.password || rights.admin || rights.observe || rights.no_admin || rights.no_observe;
     any |= rights.impersonate || rights.local || rights.no_impersonate || rights.no_local;
     any |= rights.connections.given || rights.channels.given;

@@ -4,33 +4,23 @@
 #include <stdio.h>
 
 #include "client/definitions/change_plan.h"
-#include "client/json/declared.h"
 #include "client/json/json.h"
 #include "model/settings/setting_notes.h"
-
-#define TEXT_MISSING "%s: '%s' does not exist; dead letters wait for it"
 
 /* `answers` remembers each result, unless it is NULL, because many mailboxes of a file share one target. */
 static bool lacks_mailbox(const struct change_plan *plan, const char *name, json_t *answers) {
     if (json_object_get(answers, name))
         return json_is_true(json_object_get(answers, name));
-    bool lacks = !change_plan_find(plan, name) && declared_is_missing(plan->view.client, name);
+    bool lacks =
+        !change_plan_find(plan, name) && guard_lacks_mailbox(plan->view.client, name, MR_TIMEOUT_DEFAULT);
     json_object_set_new(answers, name, json_boolean(lacks));
     return lacks;
 }
 
 static bool lacks_exchange(const struct change_plan *plan, const char *name) {
-    struct exchange_change only = {0};
-    struct exchanges table = {0};
-    if (!name[0] || exchange_is_built_in(name))
-        return false;
     if (plan->planned_exchanges && exchanges_find(plan->planned_exchanges, name))
         return false;
-    name_copy(only.exchange, name);
-    bool lacks = internal_exchanges(plan->view.client, &only, MR_TIMEOUT_DEFAULT, &table, NULL) == MR_OK &&
-                 !exchanges_find(&table, name);
-    exchanges_free(&table);
-    return lacks;
+    return guard_lacks_exchange(plan->view.client, name, MR_TIMEOUT_DEFAULT);
 }
 
 static void add_cautions(const struct change_plan *plan, uint32_t fields, bool creates,
@@ -41,21 +31,17 @@ static void add_cautions(const struct change_plan *plan, uint32_t fields, bool c
     for (size_t i = 0; i < count; i++)
         json_array_append_new(out, json_name(all[i].text));
     if (fields & SETTINGS_DEAD_LETTER && lacks_mailbox(plan, d->own.dead_letter, answers))
-        json_array_append_new(out, json_sprintf(TEXT_MISSING, "dead-letter", d->own.dead_letter));
+        json_array_append_new(out, json_sprintf(TEXT_MISSING_TARGET, "dead-letter", d->own.dead_letter));
     if (fields & SETTINGS_DEAD_LETTER_EXCHANGE && lacks_exchange(plan, d->own.dead_letter_exchange))
         json_array_append_new(
-            out, json_sprintf(TEXT_MISSING, "dead-letter-exchange", d->own.dead_letter_exchange));
+            out, json_sprintf(TEXT_MISSING_TARGET, "dead-letter-exchange", d->own.dead_letter_exchange));
 }
 
 json_t *cautions_of_created(mr_client *client, const char *mailbox, uint32_t fields) {
     json_t *out = json_array();
-    const mr_resolved *now = NULL;
-    if (mr_mailbox_resolve(client, mailbox, MR_TIMEOUT_DEFAULT, &now, NULL) == MR_OK && now->declared) {
-        const struct mailbox_settings in_force = internal_in_force(now->declared);
-        const struct declaration d = internal_declaration(now->declared);
-        add_cautions(&(struct change_plan){.view.client = client}, fields, true, &in_force, &d, NULL, out);
-    }
-    mr_info_free(now);
+    const struct warning_sink outer = warnings_direct(json_append_text, out);
+    guard_settings(client, mailbox, fields, true, MR_TIMEOUT_DEFAULT);
+    warnings_direct(outer.take, outer.ctx);
     return out;
 }
 

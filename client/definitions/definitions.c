@@ -48,6 +48,18 @@ void apply_warn(struct apply *a, const char *format, ...) {
     json_array_append_new(a->result->warnings, json_name(text));
 }
 
+bool apply_guard(struct apply *a, const json_t *entry, struct mistake mistake) {
+    bool is_own_form = a->options->policy_settings != NULL;
+    if (!mistake.text[0] || a->writes || (a->of_rabbitmq && !is_own_form))
+        return true;
+    bool refuses = mistake.refuses && !a->is_export;
+    if (refuses)
+        document_error(a->document, entry, "%s", mistake.text);
+    else
+        apply_warn(a, "%s: %s", a->document->place, mistake.text);
+    return !refuses;
+}
+
 void apply_leave(struct apply *a, const char *format, ...) {
     char text[4 * DOCUMENT_TEXT_BYTES];
     if (a->writes || a->error.code)
@@ -161,9 +173,12 @@ static void run_pass(struct apply *a) {
     bindings_apply(a, exchanges);
     apply_await(a);
     postponed_apply(a);
-    json_t *cautions = a->writes || !is_good(a) ? NULL : cautions_of_price(a->result->price, true);
-    json_array_extend(a->result->warnings, cautions);
-    json_decref(cautions);
+    if (!a->writes && is_good(a)) {
+        json_t *cautions = cautions_of_price(a->result->price, true);
+        json_array_extend(a->result->warnings, cautions);
+        json_decref(cautions);
+        policies_warn(a);
+    }
     vhosts_finish(a);
     apply_await(a);
     users_apply(a, users);
@@ -195,12 +210,38 @@ static void collect_errors(const struct apply *a) {
         json_array_clear(r->changes);
 }
 
+static bool has_keys_in_order(json_t *object, const char *const *keys) {
+    void *at = json_object_iter(object);
+    for (; at && *keys && strcmp(json_object_iter_key(at), *keys) == 0; keys++)
+        at = json_object_iter_next(object, at);
+    return !at && !*keys;
+}
+
+/* An export has no mark, but it writes keys that nobody needs to write: `users` even if there are none, and
+ * each user's flags and lists. That of a virtual host has its four sections in a fixed order instead. */
+static bool looks_exported(json_t *root) {
+    static const char *const of_host[] = {"mailboxes", "exchanges", "policies", "vhosts", NULL};
+    static const char *const of_user[] = {"admin", "observe", "rules", "keys", NULL};
+    json_t *users = json_object_get(root, "users"), *user;
+    const char *name;
+    if (!json_is_object(json_object_get(root, "mailboxes")) ||
+        !json_is_object(json_object_get(root, "exchanges")))
+        return false;
+    json_object_foreach(users, name, user) {
+        for (const char *const *key = of_user; *key; key++)
+            if (!json_object_get(user, *key))
+                return false;
+    }
+    return json_is_object(users) || has_keys_in_order(root, of_host);
+}
+
 int definitions_apply(mr_client *client, struct document *d, const struct definitions_options *options,
                       struct definitions_result *result) {
     struct apply a = begin(client, options, result);
     const json_t *users = document_get(d->root, "users");
     result->users_in_file = json_is_array(users) ? json_array_size(users) : json_object_size(users);
     a.document = d;
+    a.is_export = options->restoring || looks_exported(d->root);
     if (is_good(&a))
         existing_begin(&a);
     if (is_good(&a) && rabbitmq_recognises(d->root))

@@ -114,6 +114,8 @@ static bool try_change(struct apply *a, json_t *source, struct exchange_change *
         return false;
     if (!c->declared.recorded)
         c->declared = (struct as_declared){0};
+    if (!apply_guard(a, source, exchange_mistake(&a->exchanges, c)))
+        return false;
     uint64_t version = a->exchanges.version;
     bool stays = (a->keeps_declared || a->options->restoring) && c->action == EXCHANGE_CREATE &&
                  exchanges_find(&a->exchanges, c->exchange);

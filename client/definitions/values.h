@@ -16,8 +16,4 @@ struct from_arg {
 bool from_parse(void *from_arg, const char *value);
 #define FROM_EXPECTED "new, first, an offset, a duration or " INSTANT_EXPECTED
 
-/* True: the value may not mean what it seems to, and `out` has a warning. */
-enum { VALUE_WARNING_BYTES = 160 };
-bool from_misleads(const struct from_arg *from, char out[VALUE_WARNING_BYTES]);
-
 #endif

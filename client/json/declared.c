@@ -101,15 +101,6 @@ int declared_find_mailbox(mr_client *client, const char *vhost, const char *type
     return code;
 }
 
-bool declared_is_missing(mr_client *client, const char *mailbox) {
-    const mr_resolved *found;
-    if (!mailbox[0] || mr_mailbox_resolve(client, mailbox, MR_TIMEOUT_DEFAULT, &found, NULL) != MR_OK)
-        return false;
-    bool missing = !found->settings;
-    mr_info_free(found);
-    return missing;
-}
-
 /* ---- showing stored names ---- */
 
 bool declared_in_vhost(const char *vhost, const char *stored) {

@@ -29,8 +29,6 @@ struct found_mailbox {
 /* For a name that is not a stored one. Without may_be_missing: MR_ENOTFOUND. */
 int declared_find_mailbox(mr_client *client, const char *vhost, const char *typed, bool may_be_missing,
                           int64_t timeout_ms, struct found_mailbox *out, mr_error *error);
-/* Whether the cluster says that no mailbox has this stored name. Returns false for the name "". */
-bool declared_is_missing(mr_client *client, const char *mailbox);
 
 /* ---- showing stored names ---- */
 

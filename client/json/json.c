@@ -85,6 +85,10 @@ json_t *json_name(const char *name) {
     return json_text(name, strlen(name));
 }
 
+void json_append_text(void *array, const char *text) {
+    json_array_append_new(array, json_name(text));
+}
+
 void json_set_bytes(json_t *object, const char *name, const void *data, size_t size) {
     if (utf8_part(data, size) == size) {
         json_object_set_new(object, name, json_stringn_nocheck(size ? data : "", size));

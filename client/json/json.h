@@ -59,6 +59,8 @@ json_t *json_time(int64_t us);
 void json_set_bytes(json_t *object, const char *name, const void *data, size_t size);
 /* A name that a program has chosen, or text that contains one. Bytes that are not UTF-8 become \xNN. */
 json_t *json_name(const char *name);
+/* Appends json_name of the text. It fits warnings_direct. */
+void json_append_text(void *array, const char *text);
 json_t *json_text(const char *text, size_t size);
 
 /* "n1/42", as json_connections writes it. */

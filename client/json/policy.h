@@ -13,7 +13,6 @@ extern const char *const policy_targets[];
 #define POLICY_TARGETS_EXPECTED "all, queues, classic, quorum or exchanges"
 extern const char *const policy_strategies[];
 #define POLICY_STRATEGIES_EXPECTED "at-most-once or at-least-once"
-#define POLICY_ALTERNATE_NEEDS     "an ordinary policy that applies to all or to exchanges"
 
 /* vhost NULL: any. */
 static inline bool policy_in_vhost(const struct policy *p, const char *vhost) {

@@ -7,7 +7,6 @@
 
 #include "model/queue_names.h"
 
-#define MATCH            "x-match"
 #define HEADERS_EXPECTED "at most 64 headers of 1 KiB in all"
 
 enum { MATCH_ANY = 1, MATCH_WITH_X = 2, NUMBER_BYTES = 32 };
@@ -121,13 +120,13 @@ struct wrong_argument binding_arguments_read(struct arguments arguments, enum ex
     char numbers[BINDING_HEADERS_MAX][NUMBER_BYTES];
     struct argument a;
     size_t count = 0;
-    int match = arguments_find(arguments, MATCH, &a) ? word_of(&a, matches) : 0;
+    int match = arguments_find(arguments, BINDING_MATCH, &a) ? word_of(&a, matches) : 0;
     if (match < 0)
-        return (struct wrong_argument){MATCH, "all, any, all-with-x or any-with-x"};
+        return (struct wrong_argument){BINDING_MATCH, "all, any, all-with-x or any-with-x"};
     c->binding.match_any = type == EXCHANGE_HEADERS && match & MATCH_ANY;
     c->binding.headers_size = 0;
     while (type == EXCHANGE_HEADERS && arguments_next(&arguments, &a)) {
-        if (match & MATCH_WITH_X ? argument_named(&a, MATCH) : starts_with_x(a.name, a.name_size))
+        if (match & MATCH_WITH_X ? argument_named(&a, BINDING_MATCH) : starts_with_x(a.name, a.name_size))
             continue;
         if (!a.name_size || memchr(a.name, 0, a.name_size))
             return (struct wrong_argument){"arguments", "names that are not empty and have no NUL"};
@@ -154,5 +153,5 @@ void binding_arguments_implied(const struct binding *b, struct encoder *out) {
             match |= MATCH_WITH_X;
     }
     if (b->headers_size || b->match_any)
-        arguments_add_text(out, MATCH, matches[match]);
+        arguments_add_text(out, BINDING_MATCH, matches[match]);
 }

@@ -12,6 +12,7 @@
 #define EXCHANGE_DELAYED        "x-delayed-message"
 #define EXCHANGE_DELAYED_TYPE   "x-delayed-type"
 #define EXCHANGE_ALTERNATE      "alternate-exchange"
+#define BINDING_MATCH           "x-match"
 #define EXCHANGE_TYPES_EXPECTED "direct, fanout, topic or headers"
 
 extern const char *const exchange_types[]; /* by enum exchange_type; ends with NULL */

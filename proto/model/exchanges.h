@@ -157,6 +157,7 @@ struct exchange_change {
     bool auto_delete, internal, delayed;
     char alternate[NAME_BYTES_MAX + 1];
     bool if_unused; /* DELETE */
+    bool guarded;   /* CREATE, BIND: the refusals of exchange_mistake hold (model/mistakes.h) */
     struct {
         char key[EXCHANGE_KEY_BYTES_MAX + 1];
         char mailbox[NAME_BYTES_MAX + 1];
@@ -186,7 +187,7 @@ bool exchange_change_decode(struct decoder *d, struct exchange_change *out);
 /*
  * Without effect if there is nothing to change. After an error, nothing has changed:
  *
- *   ERR_INVALID    malformed name
+ *   ERR_INVALID    malformed name; a mistake in a guarded change
  *   ERR_NOT_FOUND  exchange
  *   ERR_EXISTS     an exchange of another kind; with if_unused, one with bindings
  *   ERR_DENIED     names that start with "amq." are reserved

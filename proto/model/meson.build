@@ -12,6 +12,7 @@ model_sources = files(
   'forecast.c',
   'header_index.c',
   'settings/mismatch.c',
+  'mistakes.c',
   'policies.c',
   'policy_table.c',
   'queue_age.c',

@@ -23,7 +23,8 @@ enum {
     STORED_SAFE_DEFAULTS = 10,
     STORED_KEY_LIMIT_SETTING = 10,
     /* AMQP queues have asides. An aside follows its source, and has an allowance once the source is gone. */
-    STORED_FOLLOWING_ASIDES = 11
+    STORED_FOLLOWING_ASIDES = 11,
+    STORED_GUARDED_EXCHANGES = 11 /* exchange_change.guarded counts */
 };
 
 #endif

@@ -337,7 +337,7 @@ class Commands(Actor):
         line = self.filled(template)
         result = self.pick(self.cluster.nodes).cli(f'--timeout 5s {self.pick(["", "--json"])} {line}', *words,
                                                    check=False, timeout=5 * harness.PATIENCE)
-        ignores_key = 'exchange ignores --key' in result.stdout + result.stderr  # depends on the exchange's type
+        ignores_key = 'exchange ignores the key' in result.stdout + result.stderr  # depends on the exchange's type
         assert result.returncode != self.USAGE_ERROR or ignores_key, f'{line}: {result.stdout}{result.stderr}'
         self.done[line.split()[0]] += result.returncode == 0
 

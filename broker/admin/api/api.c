@@ -297,6 +297,19 @@ static bool wants_dry_run(const struct http_request *request, json_t *input) {
     return !http_arguments(request, is_not_dry_run, NULL);
 }
 
+/* The reply gets the library's warnings, which the command line would print. */
+static json_t *post_with_warnings(action *post, const struct call *c, json_t *input, mr_error *error) {
+    json_t *warnings = json_array();
+    warnings_direct(json_append_text, warnings);
+    json_t *reply = post(c->client, c->name, input, error);
+    warnings_direct(NULL, NULL);
+    json_array_extend(warnings, json_object_get(reply, "warnings"));
+    if (json_array_size(warnings))
+        json_object_set(reply, "warnings", warnings);
+    json_decref(warnings);
+    return reply;
+}
+
 static json_t *post(struct api *a, const struct path *r, const struct call *c, mr_error *error) {
     const struct text *body = http_posted(c->request);
     size_t flags = JSON_REJECT_DUPLICATES | (r->post == action_publish ? JSON_ALLOW_NUL : 0);
@@ -317,7 +330,7 @@ static json_t *post(struct api *a, const struct path *r, const struct call *c, m
     else if (!json_is_object(input))
         call_invalid(error, "body", "a JSON object");
     else
-        json = r->post(c->client, c->name, input, error);
+        json = post_with_warnings(r->post, c, input, error);
     json_decref(input);
     return json;
 }

@@ -7,6 +7,7 @@
 #include "base/expression.h"
 #include "client/json/json.h"
 #include "client/lib/proxy/proxy.h"
+#include "model/mistakes.h"
 #include "model/password.h"
 
 /* Free *out. */
@@ -128,6 +129,8 @@ json_t *user_form_store(mr_client *client, json_t *entry, bool is_new, mr_error 
     struct inquiry q = {.by = {.client = client, .user = ""}, .input = entry};
     const char *name = json_string_value(json_object_get(entry, "name"));
     bool done = check_form(&q, name, is_new) && inquiry_apply(&q, "users", json_deep_copy(entry));
+    if (done && json_object_get(entry, "password"))
+        warning_give(client, "user", name, login_name_mistake(name).text);
     *error = q.by.error;
     return done ? json_pack("{s:s}", "user", name) : NULL;
 }

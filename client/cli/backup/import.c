@@ -17,6 +17,7 @@
 #include "client/cli/backup/parsed.h"
 #include "client/cli/backup/restore_guard.h"
 #include "client/lib/core/details.h"
+#include "model/mistakes.h"
 
 #define IMPORT_WINDOW_BYTES (2 * MIB)
 #define IMPORT_GROUP_BYTES  (256 * KIB)
@@ -127,7 +128,9 @@ static void publish_line(struct importer *im, const struct record *line, uint64_
     struct sent *sent = xmalloc(sizeof *sent);
     mr_error error;
     *sent = (struct sent){im, number};
-    const mr_publication message = aged_message(im, line);
+    mr_publication message = aged_message(im, line);
+    if (due_mistake(message.at_us).refuses) /* an earlier release has accepted the message, and it is due */
+        message.at_us = 0;
     if (mr_publish_async(im->cli->client, im->mailbox, &message, MR_TIMEOUT_DEFAULT, 0, on_published, sent,
                          &error) != MR_OK)
         on_published(sent, NULL, &error);

@@ -95,7 +95,8 @@ MR_API int mr_exchange_create(mr_client *client, const char *exchange, int type,
 /* Delete an exchange.
  *   MR_ENOTFOUND  exchange not found */
 MR_API int mr_exchange_delete(mr_client *client, const char *exchange, int64_t timeout_ms, mr_error *error);
-/* Add or remove the binding of a mailbox. key: at most 255 bytes. MR_ENOTFOUND: exchange or mailbox. */
+/* Add or remove the binding of a mailbox. key: at most 255 bytes. MR_ENOTFOUND: exchange or mailbox.
+ * MR_EINVALID: the binding is new, and its exchange would ignore the key. */
 MR_API int mr_exchange_bind(mr_client *client, const char *exchange, const char *key, const char *mailbox,
                             int64_t timeout_ms, mr_error *error);
 MR_API int mr_exchange_unbind(mr_client *client, const char *exchange, const char *key, const char *mailbox,

@@ -8,6 +8,7 @@
 
 #include "client/lib/admin/admin.h"
 #include "client/lib/session/session.h"
+#include "model/mistakes.h"
 
 static inline int64_t left_ms(usec_t deadline) {
     usec_t left = deadline - clock_now();
@@ -36,6 +37,14 @@ int peek_held(mr_client *c, Mr__MailboxPeek what, const Mr__HoldState *held, mr_
 /* snapshot.c: an error unless both are the same hold. `now` may be NULL. */
 int held_check(const Mr__HoldState *begun, const Mr__HoldState *now, mr_error *error);
 void peeked_attributes(struct info *info, const Mr__PeekedMessage *in, mr_peeked *out);
+
+/* guards.c: returns MR_EINVALID for a refusal, and gives a warning. `kind` and `name` are as in warning_give. */
+int guard_apply(mr_client *c, const char *kind, const char *name, struct mistake m, mr_error *error);
+/* Warns of the messages that the deletion has removed or stranded. */
+void guard_subscription_deleted(mr_client *c, const mr_mailbox_info *before, const char *name);
+/* requests.c: an update with all its guards. */
+int mailbox_update_guarded(mr_client *c, const char *mailbox, const struct settings_request *update,
+                           int64_t timeout_ms, mr_error *error);
 
 /* ensure.c: with NULL for `request`, a new mailbox gets the defaults, and any kind of mailbox will do. */
 int mailbox_ensure(mr_client *c, const char *mailbox, const struct settings_request *request,

@@ -103,6 +103,8 @@ int mailbox_ensure(mr_client *c, const char *mailbox, const struct settings_requ
         if (!name_valid(mailbox)) /* a queue address only finds a mailbox */
             return code;
         code = internal_mailbox_create(c, &creation, left_ms(deadline), error);
+        if (code == MR_OK && wanted.named)
+            guard_settings(c, mailbox, request_fields(&wanted), true, left_ms(deadline));
         if (code != MR_EEXISTS)
             return code;
     }

@@ -232,6 +232,18 @@ int internal_exchange_change(mr_client *c, const struct exchange_change *given, 
     return code == MR_OK ? change(c, &what, timeout_ms, NULL, error) : code;
 }
 
+/* A creation or a binding of a program. A call that must not wait leaves the guard to the cluster. */
+static int change_guarded(mr_client *c, struct exchange_change *what, int64_t timeout_ms, struct callback *later,
+                          mr_error *error) {
+    int code = prepare_record(what, error);
+    if (code != MR_OK)
+        return code;
+    if (!later)
+        return guarded_exchange_change(c, what, timeout_ms, error);
+    what->guarded = exchange_may_be_mistake(what);
+    return change(c, what, timeout_ms, later, error);
+}
+
 static int declare(mr_client *c, const mr_exchange_options *options, int64_t timeout_ms,
                    struct callback *later, mr_error *error) {
     mr_exchange_options o;
@@ -256,8 +268,7 @@ static int declare(mr_client *c, const mr_exchange_options *options, int64_t tim
     name_copy(what.exchange, o.name);
     name_copy(what.alternate, o.alternate ? o.alternate : "");
     what.declared = declared_from_public(&o.declared);
-    code = prepare_record(&what, error);
-    return code == MR_OK ? change(c, &what, timeout_ms, later, error) : code;
+    return change_guarded(c, &what, timeout_ms, later, error);
 }
 
 int mr_exchange_declare(mr_client *c, const mr_exchange_options *options, int64_t timeout_ms, mr_error *error) {
@@ -329,8 +340,7 @@ static int change_binding(mr_client *c, enum exchange_action action, const mr_bi
     what.binding.to_exchange = o.to_exchange;
     what.binding.match_any = o.match_any;
     what.declared = declared_from_public(&o.declared);
-    code = prepare_record(&what, error);
-    return code == MR_OK ? change(c, &what, timeout_ms, later, error) : code;
+    return change_guarded(c, &what, timeout_ms, later, error);
 }
 
 int mr_binding_add(mr_client *c, const mr_binding_options *options, int64_t timeout_ms, mr_error *error) {

@@ -49,15 +49,7 @@ int mr_mailbox_update_with(mr_client *c, const char *mailbox, const mr_setting *
                            int64_t timeout_ms, mr_error *error) {
     struct settings_request all;
     int code = parse_all(settings, count, &all, error);
-    if (code != MR_OK)
-        return code;
-    const struct setting *fixed = request_fixed(&all);
-    if (fixed)
-        return error_set(error, MR_EINVALID, "%s is fixed when a mailbox is created",
-                         fixed->option + strlen("--"));
-    if (!count)
-        return error_set(error, MR_EINVALID, "expected at least one setting to change");
-    return internal_mailbox_update(c, mailbox, &all, timeout_ms, error);
+    return code == MR_OK ? mailbox_update_guarded(c, mailbox, &all, timeout_ms, error) : code;
 }
 
 static int write_value(const struct setting *row, const mr_declared *mailbox, char *value, size_t size,

@@ -272,6 +272,7 @@ struct order {
     uint64_t version; /* 0: any */
     struct user user; /* has_limits: its limits replace the stored ones */
     bool sets_access; /* its tags and permissions do */
+    bool guarded;     /* by user_mistake */
 };
 
 static struct user_limit limit_of(int64_t most) {
@@ -323,12 +324,15 @@ static int attempt(mr_client *c, const struct order *o, const struct users *tabl
     int code = o->permission ? change_permission(&change.user, o->permission, again, error) : MR_OK;
     bool due = code == MR_OK && (!old || change.removed || !same(old, &change.user));
     bool outdated = o->verb == UPDATE && change.version != table->version;
+    const struct mistake mistake = due && o->guarded ? user_mistake(&change.user, old) : (struct mistake){0};
     if (due && old && o->verb == CREATE)
         code = error_set(error, MR_EEXISTS, "user '%s' already exists", name);
     else if (due && outdated)
         code = error_set(error, MR_ESTALE, "the users were changed meanwhile: read user '%s' again", name);
-    else if (due)
+    else if (due && !mistake.refuses)
         code = change_send(c, &change, deadline, error);
+    if (code == MR_OK)
+        code = guard_apply(c, "user", name, mistake, error);
     user_free(&change.user);
     return code;
 }
@@ -369,6 +373,7 @@ static int user_change(mr_client *c, struct order o, const mr_user *user, int64_
         code = options_copy(&in, sizeof in, user, "user", error);
     if (code == MR_OK)
         code = user_from_public(&in, o.access, &o.user, error);
+    o.guarded = true;
     o.sets_access = o.access != NULL;
     o.user.has_limits = o.limits != NULL;
     if (o.limits) {

@@ -6,31 +6,7 @@
 #include "client/lib/session/session.h"
 #include "client/lib/tools/search.h"
 #include "client/lib/tools/tools.h"
-
-bool replay_is_incomplete(mr_client *c, const char *mailbox, int from, uint64_t value, int64_t timeout_ms,
-                          char text[MR_ERROR_TEXT_BYTES]) {
-    const mr_mailbox_info *m = NULL;
-    const Mr__PartitionShow *worst = NULL;
-    char time[32];
-    if (from == MR_FROM_TIME || from == MR_FROM_OFFSET)
-        mr_mailbox_show(c, mailbox, timeout_ms, &m, NULL);
-    for (size_t i = 0; m && i < m->partitions_count; i++) {
-        const Mr__PartitionShow *p = info_response(m)->mailbox_show->partitions[i];
-        uint64_t first = p->first_stamp ? p->first_offset : p->next_offset;
-        bool has_gap = from == MR_FROM_TIME ? (uint64_t)p->deleted_until >= value : first > value;
-        if (has_gap && p->deleted_until > (worst ? worst->deleted_until : 0))
-            worst = p;
-    }
-    if (worst)
-        snprintf(text, MR_ERROR_TEXT_BYTES,
-                 "the replay is incomplete: older messages are already deleted. Partition %u starts at "
-                 "offset %" PRIu64 ", %s%s",
-                 worst->partition, worst->first_stamp ? worst->first_offset : worst->next_offset,
-                 worst->first_stamp ? "which was published at " : "with its next message",
-                 worst->first_stamp ? instant_format(worst->first_stamp, time) : "");
-    mr_info_free(m);
-    return worst;
-}
+#include "model/mistakes.h"
 
 /* The rewind is done, so a lookup that fails only costs its note. */
 static void note_effects(struct info *info, mr_notes *notes, struct cluster_view *view, const char *mailbox) {
@@ -84,6 +60,8 @@ int mr_subscription_rewind(mr_client *c, const char *mailbox, const char *subscr
     mr_notes *notes = info_piece(info, sizeof *notes);
     struct cluster_view view = {c, timeout_ms};
     *out = (mr_rewound){in.messages, in.starts, !in.incomplete, in.ended, notes};
+    if (from == MR_FROM_OFFSET && offset_mistake(value).text[0])
+        NOTE(info, notes, "%s", offset_mistake(value).text);
     if (in.incomplete)
         NOTE(info, notes, "the replay is incomplete: retention has already deleted %s%s",
              in.starts ? "messages before " : "the messages",

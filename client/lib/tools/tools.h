@@ -16,10 +16,6 @@
 #include "client/lib/tools/recover.h"
 #include "client/lib/tools/view.h"
 
-/* Returns true, and a warning, if a new subscription or reader with this start misses deleted messages. */
-bool replay_is_incomplete(mr_client *client, const char *mailbox, int from, uint64_t value,
-                          int64_t timeout_ms, char text[MR_ERROR_TEXT_BYTES]);
-
 /* As mr_mailbox_redrive_with, but ends after the step under way once *interrupted (may be NULL) is set. */
 int internal_redrive(mr_client *client, const char *from, const mr_redrive_options *options,
                      const volatile sig_atomic_t *interrupted, int64_t timeout_ms, uint64_t *moved,

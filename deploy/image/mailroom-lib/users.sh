@@ -17,7 +17,7 @@ has_user() { # NAME
 }
 
 apply_user() { # NAME JSON [OPTION]...
-    printf '{"users": {%s: {%s}}}\n' "$(json_text "$1")" "$2" | client definitions apply "${@:3}" - ||
+    printf '{"users": {%s: {%s}}}\n' "$(json_text "$1")" "$2" | client definitions apply --at-start "${@:3}" - ||
         fail "cannot set up the user $1"
 }
 

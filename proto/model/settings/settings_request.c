@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "model/settings/settings_request.h"
 
+#include <string.h>
+
 #include "model/settings/setting_words.h"
 
 void request_init(struct settings_request *r) {
@@ -27,14 +29,22 @@ struct settings_request request_of_fields(const struct mailbox_settings *values,
     return (struct settings_request){.values = *values, .named = settings_rows_of(fields)};
 }
 
+/* A zero with a unit names only its own half of a pair. "0" and "DURATION,SIZE" name both. */
+static uint64_t rows_named_by(const struct setting *option, const char *text) {
+    struct mailbox_settings unused = {0};
+    if (!option_is_pair(option))
+        return setting_bit(option);
+    uint64_t rows = 0;
+    for (const struct setting *row = option; row <= option + 1; row++)
+        if (option->starts_range || strchr(text, ',') || setting_parse(row, text, &unused))
+            rows |= setting_bit(row);
+    return rows;
+}
+
 bool request_add(struct settings_request *r, const struct setting *option, const char *text) {
     if (!option_parse(option, text, &r->values))
         return false;
-    bool names_second = option_is_pair(option) && setting_is_on(option + 1, &r->values);
-    if (names_second)
-        r->named |= setting_bit(option + 1);
-    if (!names_second || setting_is_on(option, &r->values))
-        r->named |= setting_bit(option);
+    r->named |= rows_named_by(option, text);
     return true;
 }
 

@@ -372,12 +372,12 @@ class CommandLine(harness.Case):
     def test_ignored_parts_of_a_binding(self):
         self.cli('mailbox create Q')
         for words in 'amq.fanout Q --key a', 'amq.headers Q --key a', 'amq.match Q --key a --header a=b':
-            self.fails(2, 'ignores --key', f'exchange bind {words}')
+            self.fails(2, 'ignores the key', f'exchange bind {words}')
         for exchange in 'amq.topic', 'amq.direct', 'amq.fanout':
-            self.fails(2, 'ignores --header', f'exchange bind {exchange} Q --header a=b')
+            self.fails(2, 'ignores headers', f'exchange bind {exchange} Q --header a=b')
         self.assertNotIn(self.name, self.cli('exchange list').stdout)
         self.cli('exchange create Q --type fanout')
-        self.fails(2, 'ignores --key', 'exchange bind Q Q --key a')
+        self.fails(2, 'ignores the key', 'exchange bind Q Q --key a')
         self.assertEqual(self.cli('exchange bind amq.fanout Q --key "#"').stderr, '')  # asks for all, and gets all
         self.cli('exchange bind amq.match Q --key a --arguments \'{"a":"b"}\'')
 
