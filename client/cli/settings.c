@@ -57,29 +57,33 @@ void settings_args_apply(struct settings_args *a) {
     request_complete(&a->request);
 }
 
+/* Two settings that share an option have one line, in the form that the option takes. */
+static bool shares_line(const struct setting *row, const struct mailbox_settings *s) {
+    return row->starts_range || (option_is_pair(row) && setting_is_on(row + 1, s));
+}
+
 bool print_setting(const struct setting *row, const struct mailbox_settings *s, const char *note) {
-    char text[SETTING_EXPECTED_BYTES];
-    printf("  %-15s ", row->option + 2);
-    if (row->starts_range)
-        printf("%s..", setting_format(row, s, text));
-    print_line(stdout, "%s%s", setting_format(row + row->starts_range, s, text), note);
-    return row->starts_range;
+    char text[OPTION_TEXT_BYTES];
+    option_format(row, s, text);
+    print_line(stdout, "  %-15s %s%s", row->option + 2, text, note);
+    return shares_line(row, s);
 }
 
 enum { NOTE_BYTES = 4 * ROUTE_NAME_BYTES };
 
 /* Names the policy that decides a setting, and the value that it replaces. Leaves `out` if there is none. */
 static void note_policy(const struct setting *row, const struct declaration *d, char out[NOTE_BYTES]) {
-    char text[SETTING_EXPECTED_BYTES];
-    bool has_own = row->type == SETTING_CHOICE || setting_is_on(row, &d->own);
+    char text[OPTION_TEXT_BYTES];
+    bool has_own = row->type == SETTING_CHOICE || setting_is_on(row, &d->own) || shares_line(row, &d->own);
     struct declaration alone = *d;
     memset(alone.policies, 0, sizeof alone.policies);
     alone.own = settings_own_shown(d);
     alone.own.overflow = settings_acting_overflow(&alone, &d->own);
     const struct setting_origin origin = setting_origin(row, d);
+    option_format(row, &alone.own, text);
     if (origin.kind)
         snprintf(out, NOTE_BYTES, " (from %s '%s'%s%s)", origin.kind, origin.name,
-                 has_own ? "; its own: " : "", has_own ? setting_format(row, &alone.own, text) : "");
+                 has_own ? "; its own: " : "", has_own ? text : "");
 }
 
 void print_settings(const mr_declared *declared) {

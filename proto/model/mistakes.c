@@ -78,11 +78,6 @@ static struct mistake binding_mistake(const struct exchange_change *c, enum exch
     const char *part = NULL;
     struct argument idle;
     char name[SHOWN_NAME_BYTES];
-    bool has_idle = find_idle_argument(c, &idle);
-    if (has_idle && by_headers && !c->binding.headers_size && !c->binding.match_any)
-        return REFUSAL("a headers exchange ignores the argument '%s', so the target would get all messages; "
-                       "give it as a header",
-                       name_of(&idle, name));
     if (c->binding.headers_size && !by_headers)
         part = "headers";
     else if (key_selects(c) && (by_headers || type == EXCHANGE_FANOUT))
@@ -92,7 +87,10 @@ static struct mistake binding_mistake(const struct exchange_change *c, enum exch
                        part);
     if (part)
         return WARNING(TEXT_IGNORES, exchange_types[type], part);
-    return has_idle ? WARNING("the argument '%s' has no effect", name_of(&idle, name)) : none;
+    if (!find_idle_argument(c, &idle))
+        return none;
+    return WARNING("the argument '%s' selects no messages%s", name_of(&idle, name),
+                   by_headers ? "; give it as a header" : "");
 }
 
 bool exchange_may_be_mistake(const struct exchange_change *c) {

@@ -215,8 +215,8 @@ TABLE = {
     'key on headers': bind('a headers exchange ignores the key', 'amq.headers', key='invoice.pdf'),
     'key on fanout': bind('a fanout exchange ignores the key', 'amq.fanout', key='eu'),
     'header on topic': bind('a topic exchange ignores headers', 'amq.topic', key='#', headers={'region': 'eu'}),
-    'only an x- argument': refusal("ignores the argument 'x-tenant'", **bind_arguments('amq.match', {'x-tenant': 'a'})),
-    'argument on topic': warning("argument 'region' has no effect", **bind_arguments('amq.topic', {'region': 'eu'})),
+    'only an x- argument': warning("'x-tenant' selects no messages", **bind_arguments('amq.match', {'x-tenant': 'a'})),
+    'argument on topic': warning("'region' selects no messages", **bind_arguments('amq.topic', {'region': 'eu'})),
     'misspelt alternate': refusal('write alternate-exchange', **exchange_arguments({'alternate_exchange': 'fan'})),
     'argument of an exchange': warning("the argument 'ttl' has no effect", **exchange_arguments({'ttl': 5})),
 
@@ -345,6 +345,7 @@ class Guards(harness.Case):
                               file=trials.apply(mailboxes={'@': {'retain': ['30d', '0B']}}),
                               off=trials.cli('mailbox update @ --retain 0')).items():
             self.node.cli(f'mailbox create lift.{way} --retain 7d --retain 10GiB')
+            self.assertRegex(self.node.cli(f'mailbox show lift.{way}').stdout, 'retain +7d,10GiB')
             self.assertNotIn('warning', lift(self.node, f'lift.{way}'))
             self.assertNotIn('GiB', self.node.cli(f'mailbox show lift.{way}').stdout)
 

@@ -87,7 +87,8 @@ class Ensure(harness.Case):
         for name, value in ('ttl', '1h'), ('max-messages', '7'), ('retain', '2h,1GiB'), ('max-deliveries', '3'):
             self.assertEqual(self.call('read', self.name, name, user=user), f'OK {value}')
         self.assertRegex(self.call('update', self.name, 'ttl', '0s', user=user), '^DENIED')
-        self.call('update', self.name, 'retain', '100B')
+        self.assertRegex(self.call('update', self.name, 'retain', '100B'), 'would lift the time limit 2h')
+        self.call('update', self.name, 'retain', '100B', 'retain', '0s')
         self.assertEqual(self.call('read', self.name, 'retain'), 'OK 100B')
 
     def test_a_named_default_is_a_choice_but_lifts_no_cap(self):

@@ -77,7 +77,7 @@ class Rules(Case):
             self.put(self.name, self.name, definition)
             self.declare(self.name)
             self.assertEqual((self.retention(self.name), self.effective(self.name)), (expected, definition))
-        self.assertIn('goes before it', self.do('mailbox update @ --retain 1s').stderr)
+        self.assertIn('goes before it', self.do('mailbox update @ --retain 1s,0B').stderr)
 
     def test_operator_policies_only_cap(self):
         self.declare(self.name)
