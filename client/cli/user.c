@@ -19,6 +19,7 @@
 #include "client/cli/input.h"
 #include "client/cli/user.h"
 #include "model/credentials_file.h"
+#include "model/monitoring_tag.h"
 #include "model/password_hash.h"
 #include "model/removal.h"
 
@@ -162,6 +163,7 @@ struct draft {
     mr_user user; /* its arrays are below */
     mr_access access;
     mr_user_limits limits;
+    char tag_names[USER_TAG_NAMES_BYTES_MAX + 1];
     mr_user_key keys[USER_KEYS_MAX + 1];
     mr_user_rule rules[RIGHTS * USER_RULES_MAX + USER_RULES_MAX];
     char password_key[LOGIN_TEXT_BYTES], password_label[NAME_BYTES_MAX + 1]; /* for one of `keys` */
@@ -251,6 +253,8 @@ static int rights_apply(const struct cli *cli, struct draft *d, struct rights_ar
             quota_apply(&d->rules[i], &before, r);
     d->user.admin = (d->user.admin || r->admin) && !r->no_admin;
     d->user.observe = (d->user.observe || r->observe) && !r->no_observe;
+    if (r->observe || r->no_observe)
+        monitoring_tag_remove(d->tag_names);
     d->access.tags |= (r->impersonate ? MR_USER_IMPERSONATE : 0) | (r->local ? MR_USER_LOCAL : 0);
     d->access.tags &= ~((r->no_impersonate ? MR_USER_IMPERSONATE : 0u) | (r->no_local ? MR_USER_LOCAL : 0u));
     if (r->connections.given)
@@ -429,9 +433,10 @@ static int change(struct cli *cli, const char *name, int (*edit)(struct cli *cli
         draft_init(&d, user);
         d.access = *mr_user_access(user);
         d.limits = *mr_user_limits_of(user);
+        snprintf(d.tag_names, sizeof d.tag_names, "%s", mr_user_tag_names(user));
         code = edit(cli, &d, ctx);
         if (code == EXIT_DONE)
-            mr_user_store(cli->client, &d.user, &d.access, &d.limits, MR_TIMEOUT_DEFAULT, error);
+            mr_user_store_tagged(cli->client, &d.user, &d.access, &d.limits, d.tag_names, MR_TIMEOUT_DEFAULT, error);
         mr_info_free(user);
         if (error->code != MR_ESTALE || now_ms() >= end)
             break;

@@ -9,6 +9,7 @@
 #include "base/minmax.h"
 #include "base/units.h"
 #include "client/cli/user.h"
+#include "model/monitoring_tag.h"
 
 enum { NAME_COLUMNS = 24 };
 
@@ -27,7 +28,8 @@ static void print_rights(const mr_user *u) {
     const mr_access *a = mr_user_access(u);
     const char *between = "";
     if (u->admin || u->observe) {
-        printf("%s", u->admin ? "admin" : "observe");
+        const char *observes = monitoring_tag_find(mr_user_tag_names(u)) ? MONITORING_TAG : "observe";
+        printf("%s", u->admin ? "admin" : observes);
         between = ", ";
     }
     for (int k = 0; k < RIGHTS; k++)
