@@ -340,8 +340,8 @@ static void note_what_counts(struct search *s) {
     if (s->filter.id)
         note_add(
             s->info, s->notes,
-            "an id comes from 'publish --id', mr_publication.id, or x-deduplication-header in AMQP. AMQP's "
-            "message_id and correlation_id do not count, and neither does the body");
+            "an id comes from 'publish --id', mr_publication.id, or AMQP's x-deduplication-header. Without "
+            "these, AMQP's message_id counts, but never correlation_id or the body");
     else
         note_add(
             s->info, s->notes,

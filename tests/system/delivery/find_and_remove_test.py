@@ -2,9 +2,11 @@
 """mailbox peek and mailbox purge find and remove the messages with one id or key, and no others."""
 
 import json
+import time
 from unittest.mock import ANY
 
 import pika
+import proton
 
 import harness
 import asides
@@ -68,6 +70,25 @@ class OneNode(Steps):
         for options in '', '--scheduled':
             self.assertIn('message_id', self.do(f'mailbox purge @ --id order {options}').stderr)
         self.assertEqual(self.do('mailbox purge @ --id 4711').stderr, '')
+
+    def test_the_message_id_of_amqp_counts_where_a_message_has_no_id(self):
+        self.do('mailbox create @', 'mailbox purge @ --id none --scheduled')  # builds the index of scheduled ids
+        later = {'x-opt-delivery-time': int(time.time() + 3600) * 1000}
+        channel = self.enterContext(self.cluster.nodes[0].pika()).channel()
+        channel.confirm_delivery()
+        for body, headers in ('now', {}), ('now', {}), ('later', later), ('own', {'x-deduplication-header': 'own'}):
+            channel.basic_publish('', self.name, body, pika.BasicProperties(message_id='17', headers=headers))
+        connection = self.cluster.nodes[0].proton()
+        self.addCleanup(connection.close)
+        annotations = {proton.symbol(key): value for key, value in later.items()}
+        connection.create_sender(self.name).send(proton.Message(body='1.0', id=17, annotations=annotations))
+        self.assertCountEqual(bodies(self.find('--id 17')), ['now', 'now', 'later', '1.0'])
+        self.assertEqual(self.purge('--id 17 --scheduled'), counts(scheduled=2))
+        self.reject(self.name)
+        self.expect(self.aside, ['now'])
+        until(lambda: len(self.find('--id 17')) == 2, 'the end of the move')
+        self.assertEqual(self.purge('--id 17'), counts(stored=1, aside=1))
+        self.assertEqual(self.exported(), ['own'])
 
     def test_a_long_result_is_cut_with_a_warning(self):
         self.do('mailbox create @ --partitions 3', 'publish @ job --key ada --count 150')

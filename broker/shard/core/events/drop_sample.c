@@ -7,6 +7,7 @@
 
 #include "base/minmax.h"
 #include "base/utf8.h"
+#include "mailbox/ledger/search_id.h"
 #include "model/route.h"
 #include "proto/attributes.h"
 #include "proto/batch_body.h"
@@ -24,7 +25,7 @@ static struct batch_string id_of(const struct body *batch, uint32_t position) {
     if (attributes.id.size)
         return attributes.id;
     struct batch_string earlier = batch_header_value(&m, DEAD_ID_HEADER);
-    return earlier.size ? earlier : batch_header_value(&m, "message-id");
+    return earlier.size ? earlier : search_id(&m);
 }
 
 /* Adds at most `most` bytes for the text, and three dots if that is not all. */

@@ -10,6 +10,7 @@
 
 #include "base/minmax.h"
 #include "base/xalloc.h"
+#include "mailbox/ledger/search_id.h"
 #include "model/route.h"
 #include "proto/attributes.h"
 #include "proto/batch_body.h"
@@ -57,9 +58,11 @@ static bool is_match(const struct search *s, const struct batch_message *m) {
     struct batch_attributes a;
     if (what->key.len)
         return equals(m->key, what->key);
-    if (attributes_read(m->attributes, &a) && a.id.size)
-        return equals(a.id, what->id);
-    return !s->cancels && m->headers && equals(batch_header_value(m, DEAD_ID_HEADER), what->id);
+    if (equals(search_id(m), what->id))
+        return true;
+    if (s->cancels || !m->headers || !equals(batch_header_value(m, DEAD_ID_HEADER), what->id))
+        return false;
+    return !attributes_read(m->attributes, &a) || !a.id.size;
 }
 
 static void take_match(struct peek *p, const struct mailbox *box, const struct batch_message *m,
