@@ -67,7 +67,7 @@ struct metered_mailbox {
     unsigned look; /* the last one that listed the mailbox */
     uint32_t without_leader;
     uint64_t gauges[MAILBOX_VALUES];
-    bool has_traffic;
+    bool has_traffic, has_lifetime;
     struct metered_value traffic[TRAFFIC_VALUES];
     char reason[WORD_BYTES];
     char *declared; /* NULL: none */
@@ -156,6 +156,7 @@ static void update_mailbox(struct metered_mailbox *to, const struct mailbox_stat
     to->declared = box->declared_name && box->declared_name[0] ? xstrdup(box->declared_name) : NULL;
     utf8_copy(to->reason, sizeof to->reason, box->reason ? box->reason : "");
     to->without_leader = box->without_leader;
+    to->has_lifetime = box->has_lifetime;
 #define X(name, ...) to->gauges[MAILBOX_##name] = box->name;
     MAILBOX_COUNTERS(X)
 #undef X
@@ -217,10 +218,18 @@ struct best_rows {
     struct row rows[2 * MAILBOX_METRICS_MAX];
 };
 
+/* Reply queues come in thousands, and hold a few messages at most. */
+static bool is_passing(const struct row *r) {
+    enum { BACKLOG_MIN = 100 };
+    return r->box->has_lifetime && r->unsettled < BACKLOG_MIN;
+}
+
 static int by_rank(const void *a, const void *b) {
     const struct row *x = a, *y = b;
     if (x->stuck != y->stuck)
         return x->stuck ? -1 : 1;
+    if (is_passing(x) != is_passing(y))
+        return is_passing(x) ? 1 : -1;
     if (x->unsettled != y->unsettled)
         return x->unsettled > y->unsettled ? -1 : 1;
     if (x->traffic != y->traffic)

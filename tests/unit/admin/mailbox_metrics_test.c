@@ -94,3 +94,24 @@ Test(mailbox_metrics, in_a_large_cluster_only_the_most_important_mailboxes_are_l
     cr_assert_eq(read_value(&s, "published_messages_total", "(others)"), -1);
     forget_all();
 }
+
+Test(mailbox_metrics, a_lasting_mailbox_is_listed_before_reply_queues) {
+    struct status_list s = stats_of(MANY);
+    for (size_t i = 0; i < MANY - 1; i++) {
+        mailboxes[i].has_lifetime = true;
+        subscriptions[i].ready = 1;
+    }
+    cr_assert_eq(read_value(&s, "waiting_messages", "m0599"), 0);
+    cr_assert_eq(read_value(&s, "waiting_messages", "m0598"), -1);
+    forget_all();
+}
+
+Test(mailbox_metrics, a_temporary_mailbox_in_trouble_is_listed_before_lasting_ones) {
+    struct status_list s = stats_of(MANY);
+    mailboxes[MANY - 1].has_lifetime = mailboxes[MANY - 2].has_lifetime = true;
+    subscriptions[MANY - 1].verdict = &stuck;
+    subscriptions[MANY - 2].ready = 5000;
+    cr_assert_eq(read_value(&s, "waiting_messages", "m0599"), 0);
+    cr_assert_eq(read_value(&s, "waiting_messages", "m0598"), 5000);
+    forget_all();
+}
