@@ -243,7 +243,8 @@ void set_count_and_rate(json_t *object, const char *name, uint64_t count, double
 }
 
 void totals_set_messages(json_t *object, const struct totals *t) {
-    uint64_t all = t->counts.messages + t->counts.unacked + t->counts.dying + t->counts.scheduled;
+    /* without the scheduled ones, for which an autoscaler would start idle workers */
+    uint64_t all = t->counts.messages + t->counts.unacked + t->counts.dying;
     set_count_and_rate(object, "messages", all, t->rate.ready + t->rate.unacked + t->rate.dying);
     set_count(object, "messages_delayed", t->counts.scheduled);
     set_count_and_rate(object, "messages_ready", t->counts.messages, t->rate.ready);

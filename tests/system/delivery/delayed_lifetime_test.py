@@ -177,7 +177,7 @@ class Delayed(harness.Case):
         self.publisher.basic_publish('', self.name, 'urgent')
         listed, = (queue for queue in get('queues') if queue['name'] == self.name)
         for shown in listed, get(f'queues/%2F/{self.name}'):
-            self.assertEqual((shown['messages'], shown['messages_ready'], shown['messages_delayed']), (11, 1, 10))
+            self.assertEqual((shown['messages'], shown['messages_ready'], shown['messages_delayed']), (1, 1, 10))
         self.assertGreaterEqual(get('overview')['queue_totals']['messages_delayed'], 10)
         self.assertEqual(self.publisher.queue_declare(self.name, passive=True).method.message_count, 1)
         self.assertEqual(self.publisher.queue_delete(self.name).method.message_count, 11)
