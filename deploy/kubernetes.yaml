@@ -71,7 +71,11 @@ spec:
               value: >-
                 $(MAILROOMD_NODE).$(NODES):7480, mailroom, mailroom.$(NAMESPACE), mailroom.$(NAMESPACE).svc,
                 mailroom.$(NAMESPACE).svc.cluster.local
-            - { name: MAILROOMD_LISTEN_AMQP, value: "0.0.0.0:5671" }
+            # IPv4, and IPv6 where the kernel has it
+            - { name: MAILROOMD_LISTEN_CLIENT, value: "[::]:7400" }
+            - { name: MAILROOMD_LISTEN_CLUSTER, value: "[::]:7410" }
+            - { name: MAILROOMD_LISTEN_ADMIN, value: "[::]:7480" }
+            - { name: MAILROOMD_LISTEN_AMQP, value: "[::]:5671" }
             - { name: MAILROOMD_TLS_FOLDER, value: "/run/secrets/$(MAILROOMD_NODE)" }
             - { name: MAILROOMD_SHARDS, value: "2" } # fixed at the first start
           ports:

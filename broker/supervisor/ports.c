@@ -162,6 +162,8 @@ static void look_up(struct config_address *address) {
     struct addrinfo hints = {.ai_socktype = SOCK_STREAM, .ai_flags = AI_PASSIVE}, *found;
     char host[sizeof address->host] = "";
     int best = -1;
+    if (address_is_wildcard(address->host) && try_port(address->host, 0) == EAFNOSUPPORT)
+        strcpy(address->host, "0.0.0.0"); /* on a kernel without IPv6, these are all addresses */
     if (!address->host[0] || getaddrinfo(address->host, NULL, &hints, &found) != 0)
         return; /* ports_wait_child reports it */
     for (const struct addrinfo *a = found; a; a = a->ai_next) {
