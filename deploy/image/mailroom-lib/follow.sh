@@ -38,8 +38,8 @@ make_usable() { # VARIABLE
 # ---- access ----
 
 follow_login() {
-    local file key
-    for file in /etc/rabbitmq/definitions.json /etc/mailroom/definitions.{json,yaml}; do
+    local file key usual=/etc/rabbitmq/definitions.json
+    for file in /etc/mailroom/definitions.{json,yaml}; do
         [ ! -e "$file" ] || definitions=$file
     done
     for key in management.load_definitions load_definitions definitions.local{.,_}path; do
@@ -47,6 +47,8 @@ follow_login() {
         take definitions "$key"
     done
     definitions=${MAILROOM_DEFINITIONS:-$definitions}
+    [[ ! -e $usual || $usual -ef $definitions || ${usual%/*} -ef $definitions ]] ||
+        warn "$usual is not loaded, because no setting names it. To load it, set MAILROOM_DEFINITIONS=$usual"
     take user default_user
     take password default_pass
     take vhost default_vhost

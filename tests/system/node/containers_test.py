@@ -123,12 +123,16 @@ class Containers(Engine):
     def test_pod_with_an_ipv6_address(self):
         if '::1' not in network.sh('ip addr show lo'):
             self.skipTest('the kernel has no IPv6')
-        for name, change, environment in (
-                ('only', 'ip -4 addr flush dev eth0', {'MAILROOMD_ADVERTISE_CLUSTER': '[fd00::2]:7410'}),
-                ('first', 'true', {'MAILROOMD_ADVERTISE_CLUSTER': 'fd00::2:7410'})):
+        pod = list(yaml.safe_load_all((DEPLOY / 'kubernetes.yaml').read_text()))[-1]['spec']['template']['spec']
+        ports = {item['name']: item['value'] for item in pod['containers'][0]['env'] if '_LISTEN_' in item['name']}
+        bare = {'MAILROOMD_ADVERTISE_CLUSTER': 'fd00::2:7410'}
+        for name, change, environment, command in (
+                ('only', 'ip -4 addr flush dev eth0', {'MAILROOMD_ADVERTISE_CLUSTER': '[fd00::2]:7410'}, COMMAND),
+                ('first', 'true', bare, COMMAND), ('direct', 'true', {**bare, **ports}, [self.folder / 'mailroomd'])):
             host = self.net.host()
             host.sh(f'{change}; ip addr add fd00::2/64 dev eth0 nodad')
-            self.run_container(name, {'MAILROOMD_INSECURE': 'true', 'MAILROOMD_SHARDS': '1', **environment}, host=host)
+            self.run_container(name, {'MAILROOMD_INSECURE': 'true', 'MAILROOMD_SHARDS': '1', **environment}, host=host,
+                               command=command)
             probe = ['curl', '-gsSf', '--noproxy', '*', 'http://[fd00::2]:7480/readyz/serving']
             harness.until(lambda: harness.run([*host.prefix, *probe]), name)
             self.place.cli('--server [fd00::2] mailbox create q', prefix=host.prefix)
@@ -273,6 +277,38 @@ class InPlaceOfRabbitMQ(OneContainer):
                 connection.channel().queue_declare('more')
         self.expect_refused('guest', 'old')
         self.assertIn('net_ticktime is ignored', self.log.read_text())
+
+    def test_rabbitmqs_definitions_need_a_setting(self):
+        path = '/etc/rabbitmq/definitions.json'
+        files = {'rabbitmq/definitions.json': json.dumps({
+            'users': [{'name': 'old', 'password': 'old'}],
+            'permissions': [{'user': 'old', 'vhost': '/', 'configure': '', 'write': '', 'read': ''}]})}
+        warning = f'not loaded.*MAILROOM_DEFINITIONS={path}'
+        self.expect_end(warning, {}, files=files)
+        self.launch(self.LOGIN, files)
+        self.expect_refused('old', 'old')
+        self.assertRegex(self.log.read_text(), warning)
+        self.stop_container('mq')
+        self.launch({**self.LOGIN, 'MAILROOM_DEFINITIONS': path}, files)
+        self.connect('old', 'old').close()
+        self.assertNotRegex(self.log.read_text(), warning)
+
+    def test_scripts_hash_and_change_passwords(self):
+        self.launch(self.LOGIN, command=['sh', '-ec', """
+            hash=$(rabbitmqctl hash_password 'fi"rst' | sed -n 2p)
+            other=$(echo second | rabbitmqctl -q hash_password --hashing-algorithm sha512)
+            rabbitmq-server -detached
+            printf '{"users": [{"name": "a", "password_hash": "%s", "tags": "management"},
+                {"name": "b", "password_hash": "%s", "tags": "management"}]}' $hash $other |
+                rabbitmqctl import_definitions
+            rabbitmqctl change_password admin 'th"ird'
+            rabbitmqctl change_password nobody fourth || echo "a missing user: $?"
+            exec sleep infinity"""])
+        harness.until(lambda: 'a missing user: 70' in self.log.read_text(), 'the end of the script')
+        self.assertEqual([self.status('/api/whoami', 'mq', login)
+                          for login in ('a:fi"rst', 'b:second', 'admin:' + self.PASSWORD, 'nobody:fourth')],
+                         [200, 200, 401, 401])
+        self.assertEqual(self.status('/api/users', 'mq', 'admin:th"ird'), 200)
 
     def test_ports_tls_access_and_timeouts(self):
         host = self.net.host()
@@ -457,7 +493,7 @@ class InPlaceOfRabbitMQ(OneContainer):
         self.expect_end('no password', {'RABBITMQ_DEFAULT_USER': 'a', 'MAILROOMD_INSECURE': 'true'})
         self.expect_end('control character', {'RABBITMQ_DEFAULT_PASS': 'a\nb'})
         self.expect_end('need certificates', {**self.LOGIN, 'MAILROOMD_CLUSTER_JOIN': 'mq:7410'})
-        self.expect_end('cannot load the definitions', self.LOGIN, files={'rabbitmq/definitions.json': '{"queues": ['})
+        self.expect_end('cannot load the definitions', self.LOGIN, files={'mailroom/definitions.json': '{"queues": ['})
 
 
 if __name__ == '__main__':
