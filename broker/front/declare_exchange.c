@@ -96,12 +96,11 @@ bool exchange_read(struct declarer *d, const amqp_exchange_declare_t *m, amqp_po
         return declare_fail(d, AMQP_PRECONDITION_FAILED, "unknown exchange type '%s'",
                             pool_text(pool, m->type));
     struct exchange_change *c = pool_alloc(pool, sizeof *c);
-    *c = (struct exchange_change){.auto_delete = m->auto_delete,
-                                  .internal = m->internal,
-                                  .declared = {.recorded = true,
-                                               .transient = !m->durable,
-                                               .name = x->exchange.declared,
-                                               .by_program = true}};
+    *c = (struct exchange_change){
+        .auto_delete = m->auto_delete,
+        .internal = m->internal,
+        .declared = {
+            .recorded = true, .transient = !m->durable, .name = x->exchange.declared, .by_program = true}};
     name_copy(c->exchange, x->exchange.stored);
     bool kept = read_table(&m->arguments, pool, &c->declared.arguments);
     if (!kept && !read_for_routing(d, x, m->arguments, pool, &c->declared.arguments))

@@ -2,7 +2,7 @@
 // The forms give what the command line gives, and act on the very object that the page shows.
 import assert from 'node:assert/strict';
 import { endCluster, eventually, mailroom, startCluster } from './nodes.mjs';
-import { closeBrowser, complaints, confirm, follow, form, open, press, ready, requestAt, row, run, section, submit, unfold, visit } from './pages.mjs';
+import { closeBrowser, complaints, confirm, follow, form, open, press, requestAt, row, run, section, submit, unfold, visit } from './pages.mjs';
 
 const PASSWORD = 'a-long-password', ZONE = 'Asia/Tokyo'; // far from the nodes, and without summer time
 let site;
@@ -32,7 +32,7 @@ async function aFailedJobIsKeptAndSentBack(page) {
     await section(page, 'Messages').getByText('the failing job').waitFor();
     await page.getByTitle('Show the whole message').first().click();
     await page.locator('.message pre').waitFor();
-    await page.getByRole('button', { name: 'Redrive' }).waitFor();
+    await page.getByRole('button', { name: 'Redrive' }).waitFor(); // the rights have arrived
     assert.equal(await page.getByRole('button', { name: 'Set aside' }).count(), 0);
     await submit(form(page, 'Move messages'), {}, 'Redrive', 'Moved 1 message.');
     assert.match(await mailroom('consume', 'hooks', '--count', '1'), /the failing job/);
@@ -64,6 +64,9 @@ async function aBindingSelectsWhatItSays(page) {
         await mailroom('exchange', 'create', type, '--type', type);
     await openMailbox(page, 'hooks');
     const binding = await unfold(page, 'New binding');
+    await submit(binding, { name: 'headers', key: 'invoice.pdf' }, 'Bind', 'headers exchange ignores');
+    await submit(binding, { name: 'fanout' }, 'Bind', 'fanout exchange ignores');
+    await submit(binding, { name: 'topic', key: '', headers: 'region=eu' }, 'Bind', 'topic exchange ignores');
     await submit(binding, { name: 'headers', headers: 'x-tenant=acme' }, 'Bind', 'Bound.');
     await visit(page, { exchange: 'headers' });
     const publishing = form(page, 'Publish a message').filter({ hasText: 'Properties' });
@@ -79,7 +82,9 @@ async function aUserNeedsAGoodPassword(page) {
     const creation = await unfold(page, 'New user');
     await submit(creation, { name: 'eve/1', password: '1', administrator: true }, 'Create', 'too short');
     await submit(creation, { password: ` ${PASSWORD}` }, 'Create', 'begins or ends with a space');
-    await submit(creation, { password: PASSWORD }, 'Create');
+    await submit(creation, { name: 'admin', password: PASSWORD }, 'Create', "user 'admin' exists already");
+    await submit(creation, { name: 'a:b' }, 'Create', 'a colon cannot log in');
+    await submit(creation, { name: 'eve/1' }, 'Create');
     await submit(form(page, 'Password and tags'), { password: 'short' }, 'Save', 'too short');
 }
 
@@ -156,11 +161,12 @@ async function aTimeIsInTheZoneOfTheBrowser(page) {
     const before = new Date(Date.now() - 120000).toLocaleString('sv-SE', { timeZone: ZONE }).slice(0, -3);
     await mailroom('publish', 'history', 'job', '--count', '2');
     await openMailbox(page, 'history');
+    const rewind = form(page, 'Rewind a subscription');
     for (const from of [before, before.slice(-5)]) {
         await mailroom('consume', 'history', '--count', '2');
-        await eventually('the acks', async () => await ready('history') === 0);
-        const question = await confirm(page, () => submit(form(page, 'Rewind a subscription'), { from }, 'Rewind'));
+        const question = await confirm(page, () => submit(rewind, { from }, 'Rewind'));
         assert.match(question, /^Replay 2 messages from \S+ \S+\+09:00 on/);
+        await rewind.getByText('Replaying 2 messages').waitFor();
     }
 }
 
@@ -168,8 +174,8 @@ let passed = false;
 try {
     site = new URL(await startCluster());
     await run(await open(site.href, { timezoneId: ZONE }), [aFailedJobIsKeptAndSentBack, aQueueSaysWhatItDrops, aChoiceIsLeftToPoliciesAgain,
-        aUserNeedsAGoodPassword, aNewPasswordKeepsThePageOpen, aShortenedHostIsManaged, aTwinIsSpared,
-        aTimeIsInTheZoneOfTheBrowser, aBindingSelectsWhatItSays]);
+        aBindingSelectsWhatItSays, aUserNeedsAGoodPassword, aNewPasswordKeepsThePageOpen, aShortenedHostIsManaged, aTwinIsSpared,
+        aTimeIsInTheZoneOfTheBrowser]);
     assert.deepEqual(complaints, [], 'the browser complains about nothing');
     passed = true;
 } finally {

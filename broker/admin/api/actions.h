@@ -8,7 +8,8 @@
 
 #include "client/json/json.h"
 
-/* name: from the path. input: the posted object. Returns the reply, or NULL with *error. */
+/* name: from the path; action_store_user gets that of the login. input: the posted object. Returns the
+ * reply, or NULL with *error. */
 typedef json_t *action(mr_client *client, const char *name, json_t *input, mr_error *error);
 
 /* json_unpack for an input. Unknown fields are refused, so that a misspelt limit is not ignored. */

@@ -30,7 +30,7 @@ struct api_terms {
 
 struct snapshot {
     char identity[sizeof(struct caller){0}.identity]; /* "": it has all mailboxes */
-    const struct status_list *stats;                            /* NULL: none */
+    const struct status_list *stats;                  /* NULL: none */
     int64_t at_ms;
 };
 
@@ -66,7 +66,8 @@ static const struct status_list *stats_of(struct api *a, struct call *c, mr_erro
     bool all = !a->logins || access_allows(c->client, MAY_SEE_ALL, "");
     const char *identity = all ? "" : c->identity;
     struct snapshot *s = a->snapshots;
-    for (struct snapshot *other = s; other < a->snapshots + API_SNAPSHOTS && strcmp(s->identity, identity) != 0; other++)
+    for (struct snapshot *other = s;
+         other < a->snapshots + API_SNAPSHOTS && strcmp(s->identity, identity) != 0; other++)
         if (strcmp(other->identity, identity) == 0 || other->at_ms < s->at_ms)
             s = other;
     if (strcmp(s->identity, identity) != 0 || !s->stats || !api_is_current(a, s->at_ms)) {
@@ -183,9 +184,10 @@ static json_t *get_history(struct api *a, struct call *c, mr_error *error) {
 
 /* It asks no other process. */
 static json_t *get_user(struct api *a, struct call *c, mr_error *error) {
-    return json_pack("{s:o, s:s, s:b, s:b, s:b}", "name", a->logins ? json_name(http_user(c->request)) : json_null(),
-                     "version", mailroom_release, "admin", a->logins && access_allows(c->client, MAY_ADMINISTER, ""),
-                     "observe", access_allows(c->client, MAY_OBSERVE, ""), "sees_all",
+    return json_pack("{s:o, s:s, s:b, s:b, s:b}", "name",
+                     a->logins ? json_name(http_user(c->request)) : json_null(), "version", mailroom_release,
+                     "admin", a->logins && access_allows(c->client, MAY_ADMINISTER, ""), "observe",
+                     access_allows(c->client, MAY_OBSERVE, ""), "sees_all",
                      access_allows(c->client, MAY_SEE_ALL, ""));
 }
 
@@ -301,7 +303,8 @@ static bool wants_dry_run(const struct http_request *request, json_t *input) {
 static json_t *post_with_warnings(action *post, const struct call *c, json_t *input, mr_error *error) {
     json_t *warnings = json_array();
     warnings_direct(json_append_text, warnings);
-    json_t *reply = post(c->client, c->name, input, error);
+    const char *name = post == action_store_user ? http_user(c->request) : c->name;
+    json_t *reply = post(c->client, name, input, error);
     warnings_direct(NULL, NULL);
     json_array_extend(warnings, json_object_get(reply, "warnings"));
     if (json_array_size(warnings))

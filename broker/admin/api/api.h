@@ -20,7 +20,15 @@
 enum { API_SNAPSHOTS = 4 }; /* cached statistics, of users who see different mailboxes */
 
 /* Where a request is answered: workers.c */
-enum api_work { WORK_MAIN, WORK_LIST, WORK_ONE_MAILBOX, WORK_AT_ONCE, WORK_REDRIVE, WORK_SEARCH, WORK_DEFINITION };
+enum api_work {
+    WORK_MAIN,
+    WORK_LIST,
+    WORK_ONE_MAILBOX,
+    WORK_AT_ONCE,
+    WORK_REDRIVE,
+    WORK_SEARCH,
+    WORK_DEFINITION
+};
 
 /* client: the node's own. logins NULL: nobody has to log in. The result lasts as long as the process. */
 struct api *api_new(mr_client *client, struct logins *logins, struct collector *collector);

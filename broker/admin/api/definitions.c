@@ -238,7 +238,7 @@ json_t *action_unbind(mr_client *client, const char *name, json_t *input, mr_err
 
 /* ---- users ---- */
 
-/* The name is in the body, because it may have a slash. */
+/* The user's name is in the body, because it may have a slash. */
 json_t *action_store_user(mr_client *client, const char *name, json_t *input, mr_error *error) {
     const char *user, *password;
     json_t *tags;
@@ -246,6 +246,10 @@ json_t *action_store_user(mr_client *client, const char *name, json_t *input, mr
     if (!action_unpack(input, error, "{s:s, s?s, s:o, s?b}", "name", &user, "password", &password, "tags",
                        &tags, "new", &is_new))
         return NULL;
+    if (is_new && name && strcmp(user, name) == 0) { /* the cluster does not list a node's administrators */
+        error_of(error, MR_EEXISTS, "user '%s' exists already", user);
+        return NULL;
+    }
     json_object_del(input, "new");
     return user_form_store(client, input, is_new, error);
 }

@@ -9,14 +9,13 @@ import { changedSettings, SettingFields, settingNote } from './setting_fields.js
 
 const rowsFor = (table, stream) => table.filter(row => !stream || row.streams);
 
-const types = [['mailbox', 'mailbox'], ['stream', 'stream'], ['amqp', "queue with RabbitMQ's defaults, of the vhost's type"],
-    ['amqp-classic', "classic queue with RabbitMQ's defaults"], ['amqp-quorum', "quorum queue with RabbitMQ's defaults"],
-    ['amqp-stream', 'stream, as an AMQP program declares it']];
+const types = ['mailbox', 'stream', ['amqp', 'RabbitMQ queue'], ['amqp-classic', 'RabbitMQ classic queue'],
+    ['amqp-quorum', 'RabbitMQ quorum queue'], ['amqp-stream', 'RabbitMQ stream']];
 const isOwn = type => !type.startsWith('amqp');
 
-const MAILBOX_NOTE = 'It retries a failed job after growing pauses, and keeps the jobs that are given up in NAME.aside.';
-const QUEUE_NOTE = 'Without a dead-letter target, this queue drops a job that its worker rejects. At a length limit from its arguments, it drops '
-    + 'the oldest jobs. A classic one retries a failed job without a pause. A repeated id is stored again.';
+const MAILBOX_NOTE = 'By default, a mailbox retries a failed job after growing pauses, and keeps the jobs that are given up in NAME.aside.';
+const QUEUE_NOTE = "This queue has RabbitMQ's defaults. Without a dead-letter target, it drops a job that its worker rejects. At a length limit "
+    + 'from its arguments, it drops the oldest jobs. A classic queue retries a failed job without a pause. A repeated id is stored again.';
 
 const defaultsOf = type => row => ({ empty: row.choices || isOwn(type) ? 'default' : row.default || 'none' });
 

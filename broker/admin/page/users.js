@@ -22,8 +22,8 @@ const UserFields = ({ user }) => html`
 const bodyOf = ({ password, ...checked }) => ({ password: password || undefined, tags: Object.keys(checked).map(key => key.split(',').at(-1)) });
 
 async function create({ name, ...fields }) {
-    await post('api/v1/users', { name, new: true, ...bodyOf(fields) });
-    leave({ user: name });
+    const reply = await post('api/v1/users', { name, new: true, ...bodyOf(fields) });
+    return reply.warnings ? withNotes('Created.', reply) : leave({ user: name });
 }
 
 async function save(name, fields, own) {
