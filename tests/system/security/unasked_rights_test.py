@@ -76,6 +76,7 @@ class ManageReadsNothing(harness.Case):
 
     def test_subscriptions(self):
         self.do("user permit @ '' '' mine")
+        until(lambda: 'permissions' in self.do('user list').stdout, 'the permission')
         self.assertIn('may not consume', self.do('subscription create @ mine', user=self.user, check=False).stderr)
         self.allowed('subscription create @ theirs')
 
@@ -114,6 +115,10 @@ class Monitoring(harness.Case):
         user = self.cluster.user(self.name, f'--consume vh.{self.name}.*')
         self.tag('administrator', 'monitoring')
         self.tag('monitoring')
+        self.expect_hosts(user, self.name)
+        self.tag()
+        until(lambda: self.cluster.cli('cluster status', user=user, check=False).returncode, 'the end of the right')
+        self.assertEqual(self.request('POST', 'v1/users', {'name': self.name, 'tags': ['monitoring']})[0], 200)
         self.expect_hosts(user, self.name)
         until(lambda: 'may not' in self.cluster.cli('policy list', user=user, check=False).stderr, 'the refusal')
         until(lambda: self.request('GET', 'v1/events', user=user)[0] == 403, 'the refusal of the events')
