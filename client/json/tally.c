@@ -16,7 +16,8 @@
 /* ---- counters and rates ---- */
 
 struct tally_sums tally_sums_of(const struct mailbox_status *m) {
-    struct tally_sums s = {0};
+    struct tally_sums s = {
+        .partitions = m->partitions, .without_leader = m->without_leader, .unanswered = m->unanswered};
     for (size_t i = 0; i < m->subscriptions_count; i++) {
         const struct subscription_status *k = m->subscriptions[i];
         s.published = k->published > s.published
@@ -42,7 +43,7 @@ struct tally_marks *tally_mark(const struct status_list *stats) {
     all->count = stats->count;
     for (size_t i = 0; i < stats->count; i++) {
         const struct mailbox_status *m = stats->mailboxes[i];
-        all->items[i] = (struct tally_mark){.without_leader = m->without_leader, .sums = tally_sums_of(m)};
+        all->items[i] = (struct tally_mark){.sums = tally_sums_of(m)};
         name_copy(all->items[i].name, m->name);
     }
     return all;
@@ -54,6 +55,13 @@ static int by_name(const void *name, const void *mark) {
 
 static double rate(uint64_t now, uint64_t before, double seconds) {
     return growth_of(now, before) / seconds;
+}
+
+/* When a missing partition returns, all that it has ever counted would look like new traffic. */
+static bool cover_same_partitions(struct tally_sums a, struct tally_sums b) {
+    if (a.unanswered || b.unanswered)
+        return false;
+    return a.partitions == b.partitions && a.without_leader == b.without_leader;
 }
 
 static void add_stream_rates(struct tally_mailbox *m, struct tally_sums now, struct tally_sums then,
@@ -90,8 +98,9 @@ static struct tally_mailbox mailbox_of(const struct mailbox_status *stats, const
     }
     const struct tally_mark *found =
         before ? bsearch(stats->name, before->items, before->count, sizeof *found, by_name) : NULL;
-    if (found && seconds > 0 && found->without_leader == stats->without_leader) {
-        struct tally_sums now = tally_sums_of(stats), then = found->sums;
+    struct tally_sums now = tally_sums_of(stats);
+    if (found && seconds > 0 && cover_same_partitions(now, found->sums)) {
+        struct tally_sums then = found->sums;
         m.published_per_s = rate(now.published, then.published, seconds);
         m.delivered_per_s = rate(now.delivered, then.delivered, seconds);
         m.acked_per_s = rate(now.acked, then.acked, seconds);

@@ -27,6 +27,7 @@ struct tally {
 struct tally_sums {
     uint64_t published, delivered, acked, leased;
     uint64_t read;
+    uint32_t partitions, without_leader, unanswered; /* the sums lack those of the last two kinds */
     bool of_partitions; /* the partitions have counted `published` and `read`; else the subscriptions `published` */
 };
 
@@ -34,7 +35,6 @@ struct tally_marks {
     size_t count;
     struct tally_mark {
         char name[MR_NAME_BYTES_MAX + 1];
-        uint32_t without_leader;
         struct tally_sums sums;
     } items[]; /* sorted by name */
 };

@@ -17,7 +17,6 @@ enum {
 
 struct sample {
     bool known;
-    uint32_t without_leader;
     struct tally_sums sums;
 };
 
@@ -61,7 +60,7 @@ int watched_ask(struct watched *w, mr_client *client, int64_t timeout_ms, struct
 
 static void withdraw(struct watched *w, struct watched_mailbox *m) {
     w->ready -= m->ready;
-    w->without_leader -= m->last.without_leader;
+    w->without_leader -= m->last.sums.without_leader;
     heap_remove(&w->reviews, &m->review);
 }
 
@@ -76,7 +75,7 @@ static void put(struct watched *w, const struct mailbox_status *stats) {
     withdraw(w, m);
     m->listed_in = w->collections;
     m->before = m->last;
-    m->last = (struct sample){true, stats->without_leader, tally_sums_of(stats)};
+    m->last = (struct sample){true, tally_sums_of(stats)};
     m->ready = 0;
     int64_t lasts_us = INT64_MAX;
     for (size_t i = 0; i < stats->subscriptions_count; i++) {
@@ -131,7 +130,6 @@ struct tally_marks *watched_marks(const struct watched *w, const struct status_l
             continue;
         struct tally_mark *mark = &all->items[all->count++];
         name_copy(mark->name, m->name);
-        mark->without_leader = s->without_leader;
         mark->sums = s->sums;
     }
     return all;

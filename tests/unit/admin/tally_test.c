@@ -93,6 +93,35 @@ Test(tally, the_rate_of_deliveries_survives_a_change_of_the_leader) {
     tally_free(&t);
 }
 
+Test(tally, a_partition_that_returns_is_no_traffic) {
+    const struct mailbox_status whole = {
+        .name = "a", .partitions = 3, SUBSCRIPTION(.published = 3000, .delivered = 600, .acked = 600)};
+    const struct mailbox_status parts[] = {
+        {.name = "a", .partitions = 3, .unanswered = 3},
+        {.name = "a", .partitions = 3, .unanswered = 1, SUBSCRIPTION(.published = 2000, .acked = 400)},
+        {.name = "a", .partitions = 3, .without_leader = 1, SUBSCRIPTION(.published = 2000, .acked = 400)},
+        {.name = "a", .partitions = 2, SUBSCRIPTION(.published = 2000, .acked = 400)}};
+    for (size_t i = 0; i < sizeof parts / sizeof *parts; i++) {
+        struct status_list now = STATS(&whole, &b, &c), before = STATS(&parts[i], &b, &c);
+        struct tally t = two_seconds_later(&now, &before);
+        const struct tally_mailbox *m = &t.mailboxes[0];
+        cr_expect(isnan(m->published_per_s) && isnan(m->delivered_per_s) && isnan(m->acked_per_s), "%zu", i);
+        cr_expect_eq(t.mailboxes[1].published_per_s, 0, "another mailbox keeps its rate");
+        tally_free(&t);
+    }
+}
+
+Test(tally, the_other_partitions_have_a_rate_while_one_stays_without_a_leader) {
+    const struct mailbox_status old = {
+        .name = "a", .partitions = 3, .without_leader = 1, SUBSCRIPTION(.published = 2000)};
+    const struct mailbox_status later = {
+        .name = "a", .partitions = 3, .without_leader = 1, SUBSCRIPTION(.published = 2010)};
+    struct status_list now = STATS(&later, &b, &c), before = STATS(&old, &b, &c);
+    struct tally t = two_seconds_later(&now, &before);
+    cr_assert_eq(t.mailboxes[0].published_per_s, 5);
+    tally_free(&t);
+}
+
 static void expect_stream_rates(struct traffic_status first, struct traffic_status second, double published,
                                 double delivered) {
     const struct mailbox_status old = {.name = "a", .partitions = 1, SUBSCRIPTION(.delivered = 0), .traffic = first};
