@@ -350,15 +350,29 @@ static void note_what_counts(struct search *s) {
 }
 
 static void note_nothing_found(struct search *s, const char *mailbox) {
-    NOTE(s->info, s->notes, "found no match in '%s'. A settled message is found only while --retain keeps it",
+    NOTE(s->info, s->notes,
+         "found no match in '%s'. A message that was acked or dropped is found only while --retain keeps it. "
+         "The events report drops",
          mailbox);
     note_what_counts(s);
+}
+
+/* A dead letter, a redriven job and an AMQP message have their id in a header. NULL: there is none. */
+static const char *id_in_headers(struct info *info, const mr_peeked *m) {
+    static const char *const names[] = {DEAD_ID_HEADER, "message-id"};
+    for (size_t i = 0; i < sizeof names / sizeof *names; i++)
+        for (const mr_header *h = m->headers; h < m->headers + m->headers_count; h++)
+            if (h->value_size && strcmp(h->name, names[i]) == 0)
+                return info_format(info, "%.*s", (int)h->value_size, (const char *)h->value);
+    return NULL;
 }
 
 static void match_read(struct info *info, const Mr__PeekedMessage *in, mr_match *out) {
     mr_peeked *message = info_piece(info, sizeof *message);
     mr_match_state **states = info_list(info, in->n_states, sizeof **states);
     peeked_read(info, in, message);
+    if (!message->id)
+        message->id = id_in_headers(info, message);
     for (size_t i = 0; i < in->n_states; i++) {
         const Mr__MessageState *k = in->states[i];
         const char *holder =

@@ -59,6 +59,13 @@ class OneNode(Steps):
         self.assertEqual(bodies(self.find('--key ada')), ['reminder', 'order'])
         self.assertEqual(self.do('mailbox peek @ --key ada --scheduled --format raw').stdout, 'reminder\n')
 
+    def test_a_dead_letter_is_shown_with_its_id_and_death(self):
+        self.do('mailbox create @', 'publish @ order --id 4711 --key ada')
+        self.do('consume @ --count 1 --exec "exit 65"', check=False)
+        harness.until(lambda: any(match['deaths'] for match in self.find('--key ada')), 'the dead letter')
+        self.assertEqual(self.find('--key ada')[-1]['id'], '4711')
+        self.assertRegex(self.do('mailbox peek @ --key ada').stdout, r'id 4711, key ada\n  died in \S+: rejected\n')
+
     def test_only_whole_values_match(self):
         self.do('mailbox create @', 'publish @ order --id 4711 --key ada')
         for options in '--id 471', '--id 47111', '--key ad', '--key 4711', '--id ada':
