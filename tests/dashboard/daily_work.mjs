@@ -171,7 +171,7 @@ async function aMessageIsFoundAndRemoved(page) {
     const search = section(page, 'Search'), matches = search.locator('tbody tr');
     await submit(search, { text: '47' }, 'Find', 'No message has the id "47".');
     await submit(search, { by: ['key'], text: key }, 'Find', 'Found 2 messages.');
-    assert.match(await matches.filter({ hasText: 'first order' }).innerText(), /(?=.*default\s*settled)(?=.*audit\s*ready)/s);
+    assert.match(await matches.filter({ hasText: 'first order' }).innerText(), /(?=.*default\s*outcome unknown)(?=.*audit\s*ready)/s);
     assert.match(await matches.filter({ hasText: 'reminder' }).innerText(), /scheduled\s*due/);
     await photograph(page, 'matches');
     await matches.filter({ hasText: 'first order' }).getByRole('link').click();

@@ -12,6 +12,7 @@ let browser;
 
 export const closeBrowser = () => browser?.close();
 
+// options: as for Playwright's newPage
 export async function open(url, options) {
     browser ??= await launch();
     const page = await browser.newPage({ reducedMotion: 'reduce', ignoreHTTPSErrors: true, ...options });
@@ -49,15 +50,31 @@ function brokenWords() {
     return broken;
 }
 
+// In the page: the texts that stick out of their cell or card, and the findings that are cut off.
+function misplacedTexts() {
+    const misplaced = [], walker = document.createTreeWalker(document.body, NodeFilter.SHOW_TEXT), range = document.createRange();
+    for (let node; (node = walker.nextNode());) {
+        const element = node.parentElement, frame = element.closest('td, th, .card, .action, .bar, .health')?.getBoundingClientRect();
+        if (!frame || !element.checkVisibility() || element.closest('.line, .hidden, .brand, .login, pre, select, textarea'))
+            continue; // these cut or scroll on purpose
+        range.selectNode(node);
+        if (node.data.trim() && [...range.getClientRects()].some(line => line.left < frame.left - 1 || line.right > frame.right + 1))
+            misplaced.push(node.data);
+    }
+    const cut = [...document.querySelectorAll('.finding')].filter(box => box.scrollHeight > box.clientHeight + 1);
+    return [...misplaced, ...cut.map(box => box.textContent)];
+}
+
 export async function photograph(page, title) {
-    for (const [name, width, height, colorScheme] of [['phone', 390, 844, 'dark'], ['middle', 980, 800, 'dark'], ['wide', 1600, 1000, 'light']]) {
+    for (const [name, width, height, colorScheme] of [['phone', 375, 812, 'dark'], ['middle', 980, 800, 'dark'], ['wide', 1280, 800, 'light']]) {
         await page.setViewportSize({ width, height });
         await page.emulateMedia({ colorScheme });
-        await page.screenshot({ path: `${title}-${name}.png`, fullPage: true });
+        await page.screenshot({ path: `${title}-${name}.png`, fullPage: true, scale: 'css' });
         const overflow = await page.evaluate(() => Math.max(...[document.documentElement, ...document.querySelectorAll('.values:has(table)')]
             .map(box => box.scrollWidth - box.clientWidth)));
         assert.ok(overflow <= 0, `${title} on a ${name} screen is ${overflow} px too wide`);
         assert.deepEqual(await page.evaluate(brokenWords), [], `${title} on a ${name} screen: only names break`);
+        assert.deepEqual(await page.evaluate(misplacedTexts), [], `${title} on a ${name} screen: no text is overprinted or cut off`);
     }
     const misaligned = await page.locator('table.details').evaluateAll(tables => tables.flatMap(({ rows }) =>
         [...rows[0].cells].filter((heading, i) => getComputedStyle(heading).textAlign !== getComputedStyle(rows[1].cells[i]).textAlign)

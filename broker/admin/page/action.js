@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // A form that changes something in the cluster, and shows the result beside its button.
-import { Text } from './format.js';
+import { Text, withLocalTimes } from './format.js';
 import { Component, html } from './html.js';
 
 const PAUSE_MS = 500; // after an action, another press counts only once the form is edited
@@ -34,7 +34,7 @@ async function replace(feed, form, send) {
 
 // The text for a change that was made, with the remarks of the node's reply.
 export const withNotes = (text, { notes = [], warnings = [] }) =>
-    [text, ...[...notes, ...warnings].map(note => `${note[0].toUpperCase()}${note.slice(1)}.`)].join(' ');
+    [text, ...[...notes, ...warnings].map(note => `${note[0].toUpperCase()}${withLocalTimes(note.slice(1))}.`)].join(' ');
 
 // Like the command line, the node accepts a creation that changes nothing.
 export const created = reply => withNotes(reply.new ? 'Created.' : 'It exists already, with these settings.', reply);

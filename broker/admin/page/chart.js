@@ -8,7 +8,8 @@ const SPAN_S_MIN = 180;
 // In rem, as all text: the page grows with the screen.
 const AXIS_TEXT = 0.8, X_SIZE = 1.6, Y_SIZE = 4.2;
 
-const pixels = rem => rem * parseFloat(getComputedStyle(document.documentElement).fontSize);
+// Whole ones: uPlot scales a font for a dense screen only if its size has no fraction.
+const pixels = rem => Math.round(rem * parseFloat(getComputedStyle(document.documentElement).fontSize));
 const dark = matchMedia('(prefers-color-scheme: dark)');
 
 const colour = name => getComputedStyle(document.documentElement).getPropertyValue(name).trim();
@@ -37,6 +38,12 @@ function markFailures(plot, times) {
     ctx.restore();
 }
 
+// A line cannot show a value between two unknown ones, so that value gets a point.
+function loneValues({ data }, series) {
+    const values = data[series];
+    return [...values.keys()].filter(i => values[i] != null && values[i - 1] == null && values[i + 1] == null);
+}
+
 class Chart extends Component {
     state = { index: null };
 
@@ -59,7 +66,8 @@ class Chart extends Component {
                     values: (plot, splits) => splits.map(this.props.format) },
             ],
             series: [{}, ...this.props.lines.map((line, i) => ({
-                stroke: colour(line.colour), fill: i ? undefined : `${colour(line.colour)}1c`, width: 2, points: { show: false },
+                stroke: colour(line.colour), fill: i ? undefined : `${colour(line.colour)}1c`, width: 2,
+                points: { show: false, filter: loneValues, size: 4, fill: colour(line.colour) },
             }))],
             hooks: {
                 draw: [plot => markFailures(plot, this.props.marks)],

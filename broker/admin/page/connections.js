@@ -4,7 +4,7 @@ import { Action } from './action.js';
 import { since } from './feed.js';
 import { count, Host, Name, printable, rate, size } from './format.js';
 import { html } from './html.js';
-import { go, link } from './place.js';
+import { go, link, query } from './place.js';
 import { post } from './request.js';
 import { Search, Section } from './section.js';
 import { Found, sorted } from './table.js';
@@ -62,11 +62,13 @@ const columns = [
     ['Age', c => since(c.since), 'number', 'age'],
 ];
 
-const close = ['Action', c => !c.internal && html`<${Action} danger label="Close"
-    question=${`Close the connection of ${printable([c.name, c.address].filter(Boolean).join(' at '))}?`}
+const closeQuestion = c => printable(`Close the connection of ${[c.name, c.address].filter(Boolean).join(' at ')}? Most clients connect again at once. `
+    + `To keep this one out, stop its program, or take the rights of its user '${c.user}' away.`);
+
+const close = ['Action', c => !c.internal && html`<${Action} danger label="Close" question=${closeQuestion(c)}
     run=${() => post('api/v1/connections/close', { id: c.id })} />`];
 
-const isShown = ({ own, vhost, search = '' }) => c => (own || !c.internal) && (!vhost || (c.vhost || '/') === vhost) &&
+const isShown = ({ own, search = '' }) => c => (own || !c.internal) &&
     [c.name, c.user, c.address, c.protocol, c.node, c.vhost, c.blocked, c.id, c.target].join(' ').toUpperCase().includes(search.toUpperCase());
 
 const Choices = ({ place }) => html`
@@ -85,4 +87,4 @@ const Connections = ({ feeds: { connections: feed, user }, place }) => html`
     <${Section} title="Connections" feed=${feed} aside=${html`<${Choices} place=${place} />`}
         body=${() => html`<${List} reply=${feed.value} admin=${user.value?.admin} place=${{ sort: 'published', ...place }} />`} />`;
 
-export const connectionsPage = { feeds: () => ({ connections: ['api/v1/connections', 2000] }), Shown: Connections };
+export const connectionsPage = { feeds: ({ vhost }) => ({ connections: [`api/v1/connections?${query({ vhost })}`, 2000] }), Shown: Connections };

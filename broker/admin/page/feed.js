@@ -4,7 +4,7 @@ import { duration } from './format.js';
 import { request } from './request.js';
 
 const REPLY_MS_MAX = 8000;
-const DENIED_EVERY_MS = 600000;
+const DENIED_EVERY_MS = 30000;
 const CURRENT_MS_MAX = 8000; // a value that has not been replaced for so long is old
 
 let clockAhead = 0; // of this browser, compared with the node, in ms
@@ -28,8 +28,8 @@ export class Feed {
     }
 
     get due() {
-        if (this.error?.code === 'DENIED') // each refusal is an event
-            return Date.now() - this.asked >= DENIED_EVERY_MS;
+        if (this.error?.code === 'DENIED') // each refusal is an event, so a forgotten tab does not ask
+            return !document.hidden && Date.now() - this.asked >= DENIED_EVERY_MS;
         return this.error !== null || Date.now() - this.asked >= this.every;
     }
 
@@ -45,7 +45,7 @@ export class Feed {
             lastReply = Date.now();
             if (Math.abs(Date.now() - date - clockAhead) > 2000)
                 clockAhead = Date.now() - date; // the header counts whole seconds
-            Object.assign(this, { error }, !error && { value, at: Date.now() }, error?.code === 'SITE' && { value: null });
+            Object.assign(this, { error }, !error && { value, at: Date.now() }, ['SITE', 'DENIED'].includes(error?.code) && { value: null });
             return true;
         } catch (error) {
             if (abort.aborted)

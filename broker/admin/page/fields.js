@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The fields of forms. Each starts with its `value` and then belongs to the user, although the page is drawn again.
-import { printable } from './format.js';
+import { nameText, printable } from './format.js';
 import { html } from './html.js';
 
 export const Field = ({ label, value, ...input }) => html`<label>${label}<input autocomplete="off" defaultValue=${value ?? ''} ...${input} /></label>`;
@@ -13,7 +13,7 @@ export function Choice({ label, options, value, ...select }) {
     if (value && !texts.has(value))
         texts.set(value, value);
     return html`<label>${label}<select ...${select}>${[...texts].map(([choice, text]) => html`
-        <option key=${choice} value=${choice} defaultSelected=${choice === value}>${printable(text)}</option>`)}</select></label>`;
+        <option key=${choice} value=${choice} defaultSelected=${choice === value}>${nameText(text)}</option>`)}</select></label>`;
 }
 
 export const HostChoice = ({ hosts, place }) => html`<${Choice} label="In virtual host" name="vhost" options=${hosts} value=${place.vhost} />`;

@@ -36,7 +36,18 @@ export function latency(seconds) {
     return ms >= 1000 ? `${(ms / 1000).toFixed(1)} s` : `${ms < 10 ? ms.toFixed(1) : Math.round(ms)} ms`;
 }
 
+// Times are in the browser's zone.
 export const clock = at => new Date(at).toLocaleTimeString('en-GB');
+
+// "31 Jan 2026, 13:00:00 CET"
+export const moment = at => new Date(at).toLocaleString('en-GB', { dateStyle: 'medium', timeStyle: 'long' });
+
+// The node's sentences have their times in UTC.
+export const withLocalTimes = sentence => sentence.replace(/(?<= )(\d{4}-\d\d-\d\d)(?:T(\d\d:\d\d:\d\d)Z| (\d\d:\d\d) UTC)(?![\w'"])/g,
+    (text, day, seconds, minutes) => {
+        const at = Date.parse(`${day}T${seconds ?? minutes}Z`);
+        return Number.isNaN(at) ? text : moment(at);
+    });
 
 export function list(names) {
     return names.length < 2 ? names.join('') : `${names.slice(0, -1).join(', ')} and ${names.at(-1)}`;
@@ -55,18 +66,23 @@ export const tone = verdict => (isBacklog(verdict) ? 'note' : { ok: 'ok', attent
 
 // ---- queues and exchanges by the names that their clients declared ----
 
-// Controls are invisible, and some reverse the text around them.
-export const printable = text => text.replace(/[\p{Cc}\p{Bidi_Control}\u2028\u2029]/gu, c => {
-    const code = c.codePointAt(0).toString(16);
+function escaped(character) {
+    const code = character.codePointAt(0).toString(16);
     return code.length > 2 ? `\\u${code.padStart(4, '0')}` : `\\x${code.padStart(2, '0')}`;
-});
+}
+
+// Controls are invisible, and some reverse the text around them.
+export const printable = text => text.replace(/[\p{Cc}\p{Bidi_Control}\u2028\u2029]/gu, escaped);
+
+// Names that differ must look different, so the only blank that stays is a plain space between two words.
+export const nameText = name => printable(name).replace(/^ | $|(?<= ) |(?! )[\p{Zs}\u00ad\u200b\u2060\ufeff]/gu, escaped);
 
 const elsewhere = vhost => vhost && vhost !== '/';
 
 // For a question in a dialog. stored: the name of the mailbox.
-export const queueText = (stored, { queue, vhost }) => printable(`${queue ?? stored}${elsewhere(vhost) ? ` in ${vhost}` : ''}`);
+export const queueText = (stored, { queue, vhost }) => `${nameText(queue ?? stored)}${elsewhere(vhost) ? ` in ${nameText(vhost)}` : ''}`;
 
-export const Name = ({ text }) => html`<bdi>${printable(text)}</bdi>`;
+export const Name = ({ text }) => html`<bdi>${nameText(text)}</bdi>`;
 
 const RIGHT_TO_LEFT = String.raw`[\u0590-\u08ff\ufb1d-\ufdff\ufe70-\ufefc\u{10800}-\u{10fff}\u{1e800}-\u{1efff}]+`;
 const reversedWords = new RegExp(`(${RIGHT_TO_LEFT}(?: ${RIGHT_TO_LEFT})*)`, 'u');

@@ -43,19 +43,19 @@ function processes(cluster) {
     return ['warn', late.length > 2 ? `${late.length} processes are not ready.` : `Process ${list(late)}.`];
 }
 
-function mailboxes(feed, vhost) {
-    if (feed.old)
-        return ['unknown', 'The state of the mailboxes is unknown.'];
-    const { attention, complete } = feed.value, where = vhost ? ' in this virtual host' : '';
-    if (!attention)
-        return complete ? ['ok', `No mailbox needs attention${where}.`] : ['warn', 'Some mailboxes do not answer.'];
-    return ['warn', `${plural(attention, 'mailbox needs', 'mailboxes need')} attention${where}.`];
+function attention({ attention: count, complete, losses }, vhost) {
+    const where = vhost ? ' in this virtual host' : '';
+    if (count)
+        return ['warn', `${plural(count, 'mailbox needs', 'mailboxes need')} attention${where}.`];
+    if (!complete)
+        return ['warn', 'Some mailboxes do not answer.'];
+    return ['ok', losses ? '' : `No mailbox needs attention${where}.`];
 }
 
-function losses(feed) {
-    const count = !feed.old && feed.value.losses;
-    return count ? ['warn', `${plural(count, 'mailbox has', 'mailboxes have')} lost messages within the last hour.`] : ['ok', ''];
-}
+const lost = ({ losses }) => (losses ? ['warn', `${plural(losses, 'mailbox has', 'mailboxes have')} lost messages within the last hour.`] : ['ok', '']);
+
+const mailboxes = (feed, vhost) => (feed.old ? [['unknown', 'The state of the mailboxes is unknown.']]
+    : [attention(feed.value, vhost), lost(feed.value)]);
 
 const levels = ['ok', 'unknown', 'warn', 'bad'];
 
@@ -63,7 +63,7 @@ const levels = ['ok', 'unknown', 'warn', 'bad'];
 export function health(cluster, mailboxFeed, vhost) {
     const warnings = cluster?.warnings ?? [], dead = !mailboxFeed.old && mailboxFeed.value.dead_letters;
     const parts = [...cluster ? [nodes(cluster), processes(cluster), sites(cluster)] : [],
-        ...standsBy(cluster) ? [] : [mailboxes(mailboxFeed, vhost), losses(mailboxFeed)], [warnings.length ? 'warn' : 'ok']];
+        ...standsBy(cluster) ? [] : mailboxes(mailboxFeed, vhost), [warnings.length ? 'warn' : 'ok']];
     if (cluster?.sites?.state === 'superseded') // its view of the other site is outdated
         return { level: 'bad', text: sites(cluster)[1], notes: warnings.filter(w => w.kind === 'superseded').map(w => w.text) };
     return {

@@ -39,6 +39,8 @@ function rightsFeed(name, mailbox, oldFeed) {
 
 function feedsOf(place, feeds) {
     const { mailbox } = place, own = api`v1/mailboxes/${mailbox}`, known = feeds.mailbox?.path === own ? feeds.mailbox.value : null;
+    if (feeds.mailbox?.path === own && feeds.mailbox.error?.code === 'DENIED')
+        return { mailbox: [own] }; // each further refusal would be an event
     return {
         mailbox: [own],
         rights: known && rightsFeed(mailbox, known, feeds.rights),
@@ -85,7 +87,7 @@ function Mailbox({ feeds, place }) {
         <${History} feed=${feed} />
         ${feeds.messages && html`<${Messages} feed=${feeds.messages} place=${place} subscriptions=${feed.value ? subscriptionsOf(feed.value) : []}
             may=${rightsOn(subscription, may)} stream=${stream} subscription=${subscription} />`}
-        ${may.consume && html`<${Section} title="Search" feed=${feed} body=${() => html`<${Matches} key=${feed.path} path=${feed.path} may=${may} />`} />`}
+        ${may.consume && html`<${Section} title="Search" feed=${feed} body=${() => html`<${Matches} key=${feed.path} path=${feed.path} place=${place} may=${may} />`} />`}
         <${Section} title="Bindings" feed=${feeds.bindings} body=${() => html`
             ${may.bind_to && html`<${NewBinding} path=${feed.path}><${Field} label="From exchange" name="name" required /><//>`}
             <${BindingTable} feed=${feeds.bindings} without=${['Goes to']} empty="No exchange is bound to this mailbox." />`} />

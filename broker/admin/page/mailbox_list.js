@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The list of mailboxes, on the overview and as a page of its own. The node sorts, searches and cuts the list.
 import { nodeNow } from './feed.js';
-import { brief, count, duration, Host, Name, printable, rate, status, Text, tone } from './format.js';
+import { brief, count, duration, Host, Name, plural, printable, rate, status, Text, tone } from './format.js';
 import { html } from './html.js';
 import { NewMailbox } from './mailbox_settings.js';
 import { go, link, query } from './place.js';
@@ -22,10 +22,16 @@ function ageOf(mailbox) {
     return times.length ? duration((nodeNow() - Math.min(...times)) / 1000) : '';
 }
 
-const Status = ({ mailbox: { verdict, scheduled, reader_lag, skipped, aside, exhausted, emptied } }) => html`
-    <span class=${`state ${tone(verdict)}`} title=${printable([verdict.summary, verdict.advice].filter(Boolean).join('. '))}>${
+const stalledKeys = subscriptions => subscriptions.reduce((sum, s) => sum + s.stalled_keys, 0);
+
+// Green would say that all is well.
+const toneOf = (verdict, subscriptions) => (tone(verdict) === 'ok' && stalledKeys(subscriptions) ? 'note' : tone(verdict));
+
+const Status = ({ mailbox: { verdict, subscriptions, scheduled, reader_lag, skipped, aside, exhausted, emptied } }) => html`
+    <span class=${`state ${toneOf(verdict, subscriptions)}`} title=${printable([verdict.summary, verdict.advice].filter(Boolean).join('. '))}>${
         status(verdict)}</span>
-    ${verdict.level !== 'ok' && verdict.subscription && verdict.subscription !== 'default' && html`<small>${verdict.subscription}</small>`}
+    ${verdict.level !== 'ok' && verdict.subscription && subscriptions.length > 1 && html`<small>subscription ${verdict.subscription}</small>`}
+    ${stalledKeys(subscriptions) > 0 && html`<small><span class="state warn">${plural(stalledKeys(subscriptions), 'key is', 'keys are')} stalled by retries</span></small>`}
     ${aside > 0 && html`<small><span class="state warn">${brief(aside)} failed: redrive before they are dropped</span></small>`}
     ${exhausted > 0 && html`<small><span class="state warn">${brief(exhausted)} dropped after the last attempt</span></small>`}
     ${emptied > 0 && html`<small><span class="state warn">emptied by a failure</span></small>`}
@@ -47,7 +53,7 @@ const columns = [
 ];
 
 function Mailboxes({ feed, place, seesAll }) {
-    const { mailboxes, total: all } = feed.value;
+    const { mailboxes, total: all, complete } = feed.value;
     const limit = Number(place.limit ?? LIMIT);
     return html`
         <table class="mailboxes card">
@@ -60,7 +66,8 @@ function Mailboxes({ feed, place, seesAll }) {
                 </tr>`)}
             </tbody>
         </table>
-        ${!all && html`<p class="empty"><${Text} text=${place.search ? `No mailbox has "${place.search}" in its name.`
+        ${!all && html`<p class="empty"><${Text} text=${!complete ? 'The mailboxes are not known yet.'
+            : place.search ? `No mailbox has "${place.search}" in its name.`
             : place.vhost || !seesAll ? 'There is no mailbox here that you may see.'
                 : 'There is no mailbox yet. Create one with: mailroom mailbox create NAME'} /></p>`}
         ${all > mailboxes.length && html`<p class="more">

@@ -6,7 +6,7 @@ import { since } from './feed.js';
 import { valueText } from './fields.js';
 import { brief, count, plural, Name, reason, size, status, Text, tone } from './format.js';
 import { html } from './html.js';
-import { SetAside } from './mailbox_actions.js';
+import { filledAside, SetAside } from './mailbox_actions.js';
 import { link } from './place.js';
 import { Warnings } from './price.js';
 import { post } from './request.js';
@@ -22,24 +22,25 @@ const earliest = times => times.filter(Boolean).sort()[0];
 
 // ---- why messages are not delivered ----
 
-const isAside = ({ code }) => code === 'aside';
-const warns = finding => ['exhausted', 'emptied', 'key-stalled'].includes(finding.code) || isAside(finding);
+const warns = finding => ['exhausted', 'emptied', 'key-stalled', 'aside'].includes(finding.code);
 
-// On the page of the aside itself, the finding names no other mailbox.
-const ToAside = ({ mailbox, findings }) => findings.some(f => isAside(f) && f.text.includes(`'${mailbox}.aside'`))
-    && html`<div class="remedy"><a href=${link({ mailbox: `${mailbox}.aside` })}>Show and redrive the failed messages</a></div>`;
+const ToAside = ({ aside }) => aside && html`<div class="remedy"><a href=${link({ mailbox: aside })}>Show and redrive the failed messages</a></div>`;
 
-// The node decides the state and the advice. The findings add details.
-const Explanation = ({ explanation: { verdict, findings }, mailbox, may }) => html`<div class=${`finding card ${
+const repeats = (finding, verdict) => finding.text === verdict.summary && (!finding.subscription || finding.subscription === verdict.subscription);
+
+const Subscription = ({ name }) => name && html`<span class="quiet">Subscription ${name}: </span>`;
+
+// The node decides the state and the advice. The findings add details. several: the mailbox has more than one subscription.
+const Explanation = ({ explanation: { verdict, findings }, mailbox, several, may }) => html`<div class=${`finding card ${
     findings.some(warns) ? 'warn' : tone(verdict)}`}>
-    <p><b>${status(verdict)}:</b> <${Text} text=${verdict.summary} /></p>
+    <p><b>${status(verdict)}${several && verdict.subscription && ` (subscription ${verdict.subscription})`}:</b> <${Text} text=${verdict.summary} /></p>
     ${verdict.advice && html`<p class="advice"><${Text} text=${verdict.advice} /></p>`}
     ${verdict.place && html`<div class="remedy">
         ${may.consume && html`<a href=${link({ mailbox, subscription: verdict.subscription, message: verdict.place })}>Show the message</a>`}
         ${may.set_aside && html`<${SetAside} key=${verdict.place} mailbox=${mailbox} subscription=${verdict.subscription} place=${verdict.place} />`}</div>`}
-    <ul>${findings.filter(f => f.text !== verdict.summary).map(f => html`<li><${Text} text=${f.text} />${
+    <ul>${findings.filter(f => !repeats(f, verdict)).map(f => html`<li><${Subscription} name=${several && f.subscription} /><${Text} text=${f.text} />${
         f.advice && f.advice !== verdict.advice && html`<p class="advice"><${Text} text=${f.advice} /></p>`}</li>`)}</ul>
-    <${ToAside} mailbox=${mailbox} findings=${findings} />
+    <${ToAside} aside=${filledAside(mailbox, findings)} />
 </div>`;
 
 function chartsFor(mailbox, onlyReaders) {
@@ -202,9 +203,10 @@ export function State({ feeds: { mailbox: feed, explain, chart, settings }, name
     const list = (title, columns, rows, empty, id) => html`<${Section} key=${title} title=${title} feed=${feed}
         aside=${rows.length > 1 && html`<span class="state">${count(rows.length)}</span>`} body=${() => html`
         <${Table} caption=${title} columns=${columns} rows=${rows} id=${id} empty=${mailbox.partitions.some(answers) ? empty : NO_LEADER} />`} />`;
-    return html`<div class="screen">
-        <div class="untitled verdict"><${Section} title="Delivery" feed=${explain}
-            body=${() => html`<${Explanation} explanation=${explain.value} mailbox=${name} may=${rightsOn(explain.value.verdict.subscription, may)} />`} /></div>
+    return html`<div class="untitled verdict"><${Section} title="Delivery" feed=${explain}
+        body=${() => html`<${Explanation} explanation=${explain.value} mailbox=${name} several=${subscriptions.length > 1}
+            may=${rightsOn(explain.value.verdict.subscription, may)} />`} /></div>
+    <div class="screen">
         <div class="untitled figures">
             <${Section} title=${mailbox?.stream ? 'Stream' : 'Counts'} feed=${feed} body=${() => html`<${Counts} mailbox=${mailbox} subscriptions=${subscriptions} />`} />
             <${Section} title="Last 15 minutes" feed=${chart}

@@ -2,15 +2,15 @@
 // Asks the node in rounds, and draws the page after each reply and once a second.
 import { Action } from './action.js';
 import { connected, Feed, repliedAt } from './feed.js';
-import { clock, duration, Name, printable, Text } from './format.js';
+import { clock, duration, Name, nameText, Text, withLocalTimes } from './format.js';
 import { health } from './health.js';
 import { html, render } from './html.js';
 import { mailboxesPath } from './mailbox_list.js';
 import { lists, pageAt } from './pages.js';
 import { go, link, place } from './place.js';
-import { address, logOut } from './request.js';
+import { address, isAlive, logOut } from './request.js';
 
-const ROUND_MS = 2000;
+const ROUND_MS = 2000, TICK_MS = 1000;
 
 const feeds = {
     user: new Feed('api/v1/user', 1000),
@@ -31,6 +31,7 @@ const permitted = name => has(needs[name]);
 let at = place(); // what is shown; the address changes a moment before
 let abort = new AbortController();
 let wake = () => {};
+let awaitsLogin = false; // the node replies, but not to a request with the login
 let leaving = false, left = false; // a request after the logout would make the browser ask for a login
 
 // ---- what is asked ----
@@ -56,7 +57,7 @@ function follow() {
 
 async function ask(names, signal) {
     for (const name of names) {
-        if (signal.aborted)
+        if (signal.aborted || feeds.user.error)
             return;
         if (!permitted(name) || !feeds[name]?.due)
             continue;
@@ -69,20 +70,35 @@ async function ask(names, signal) {
 // These feeds say what is wrong, so they do not wait for the others, which then run into their deadlines.
 const VERDICTS = ['cluster', 'node', 'explain'];
 
+// The reply also shows that the node is there. Without one, no value is current.
+async function askUser() {
+    const { user } = feeds, release = user.value?.version;
+    await user.fetch(abort.signal);
+    if (release && user.value && user.value.version !== release)
+        location.reload(); // the node was upgraded, and this page with it
+    awaitsLogin = user.error?.code === 'offline' && await isAlive();
+    for (const feed of user.error ? Object.values(feeds) : [])
+        feed.error = user.error;
+}
+
+let askingUser = null;
+const checkUser = () => (askingUser ??= askUser().finally(() => { askingUser = null; }));
+
+// A round can wait long for its feeds, and the headline must not wait with it.
+function tick() {
+    if (!leaving && feeds.user.due && Date.now() - feeds.user.asked > ROUND_MS + TICK_MS)
+        checkUser();
+    draw();
+}
+
 async function round() {
     const { signal } = abort, { user } = feeds;
-    const release = user.value?.version;
     if (user.due)
-        await user.fetch(signal);
-    if (user.error) {
-        for (const feed of Object.values(feeds))
-            feed.error = user.error;
+        await checkUser();
+    if (user.error)
         return;
-    }
     if (user.value && !has(pageAt(at).needs))
         go({});
-    if (release && user.value.version !== release)
-        location.reload(); // the node was upgraded, and this page with it
     const own = follow();
     const fresh = own.filter(name => pageAt(at) !== lists[0] && !feeds[name]?.asked);
     const wanted = new Set([...fresh, ...frame, ...own]);
@@ -148,16 +164,27 @@ function lastWords() {
         : 'Trying again.';
 }
 
+// The node is there, but does not say who the user is.
+function refusal({ code, text }) {
+    if (code === 'LOGIN')
+        return { level: 'bad', text: 'The node has not accepted your login.', more: 'If it has changed, reload the page to log in again.' };
+    if (code === 'DENIED')
+        return { level: 'bad', text: 'The node does not admit you.', more: text };
+    return { level: 'bad', text: 'The cluster is unavailable through this node.', more: text };
+}
+
 function summary() {
     const { user, node, cluster, mailboxes } = feeds;
     const name = node.value ? `node ${node.value.node}` : 'the node';
     const first = permitted('cluster') ? cluster : mailboxes;
     if (!user.error && !first.value && !first.error)
         return { level: 'unknown', text: 'Connecting.' };
-    if (user.error?.code === 'offline' || !connected())
+    if (user.error && user.error.code !== 'offline')
+        return refusal(user.error);
+    if (user.error && awaitsLogin)
+        return refusal({ code: 'LOGIN' });
+    if (user.error || !connected())
         return { level: 'bad', text: `No connection to ${name}.`, more: lastWords() };
-    if (user.error)
-        return { level: 'bad', text: 'The node does not admit you.', more: user.error.text };
     if (!permitted('cluster'))
         return health(null, mailboxes, at.vhost);
     if (cluster.old) {
@@ -176,7 +203,7 @@ function VirtualHosts() {
     return (at.vhost || names.length > 1) && html`
         <select aria-label="Virtual host" value=${at.vhost ?? ''} onChange=${e => go({ ...!pageAt(at).subject && at, vhost: e.target.value || undefined, limit: undefined })}>
             <option value="">All virtual hosts</option>
-            ${names.map(name => html`<option key=${name} value=${name}>${printable(name)}</option>`)}
+            ${names.map(name => html`<option key=${name} value=${name}>${nameText(name)}</option>`)}
         </select>`;
 }
 
@@ -198,7 +225,7 @@ const Page = () => {
                 text.split(/(?<=\.) /).map(part => html`<span>${part}</span> `)}</span></p>
             ${more && html`<p class="details"><${Text} text=${more} /></p>`}
             <${VirtualHosts} />
-            ${notes.map(note => html`<p class="details warning"><${Text} text=${note} /></p>`)}
+            ${notes.map(note => html`<p class="details warning"><${Text} text=${withLocalTimes(note)} /></p>`)}
         </div>
         <main tabindex="-1">${has(page.needs) && html`<${page.Shown} key=${identity(at)} feeds=${feeds} place=${at} />`}</main>`;
 };
@@ -220,6 +247,8 @@ addEventListener('changed', () => {
     askAgain([...follow(), ...frame]);
     moved();
 });
+// The user may have changed rights in another window.
+addEventListener('focus', () => askAgain(Object.keys(feeds).filter(name => feeds[name].error)));
 addEventListener('keydown', event => {
     const search = document.getElementById('search');
     if (event.key === '/' && search && !event.target.matches('input, select, textarea') && !event.ctrlKey && !event.metaKey) {
@@ -227,6 +256,6 @@ addEventListener('keydown', event => {
         search.focus();
     }
 });
-setInterval(draw, 1000);
+setInterval(tick, TICK_MS);
 follow();
 run();

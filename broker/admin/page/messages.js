@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The messages of a mailbox, page by page, and one of them whole. Looking at them changes nothing.
 import { since } from './feed.js';
-import { clock, count, printable, size, Text } from './format.js';
+import { clock, count, moment, printable, size, Text } from './format.js';
 import { Component, html } from './html.js';
 import { SetAside } from './mailbox_actions.js';
 import { go, link } from './place.js';
@@ -23,10 +23,11 @@ export const pagePath = ({ mailbox, from }, subscription) => messagesPath(mailbo
 const number = m => `${m.partition}/${m.offset ?? '–'}`;
 const state = m => `${m.state}${m.attempt > 1 ? `, attempt ${m.attempt}` : ''}`;
 
-const death = d => `in ${d.mailbox}: ${d.reason}${d.count > 1 ? `, ${d.count} times` : ''}`;
+const cause = d => `in ${d.declared ?? d.mailbox}: ${d.reason}${d.count > 1 ? `, ${d.count} times` : ''}`;
+export const death = d => `${cause(d)}${d.time ? `, ${moment(d.time)}` : ''}`;
 
 const attributes = m => [
-    ...['key', 'key_base64', 'id', 'priority', 'due', 'ttl_ms'].filter(name => m[name]).map(name => [name, String(m[name])]),
+    ...['key', 'key_base64', 'id', 'priority', 'due', 'ttl_ms'].filter(name => m[name]).map(name => [name, name === 'due' ? moment(m.due) : String(m[name])]),
     ...m.deaths.map(d => ['died', death(d)]),
 ];
 
@@ -61,7 +62,7 @@ function headersOf({ all_headers, amqp_0_9_1 }) {
         .map(([name, value]) => [name, typeof value === 'string' ? value : JSON.stringify(value)])];
 }
 
-const propertiesOf = m => [['state', state(m)], ['stored', m.time], ...attributes(m),
+const propertiesOf = m => [['state', state(m)], ['stored', moment(m.time)], ...attributes(m),
     ...Object.entries(m.amqp_0_9_1 ?? {}).filter(([name]) => name !== 'headers')
         .map(([name, value]) => [name.replace('_', ' '), String(value) || '(empty)'])];
 
@@ -136,7 +137,7 @@ const cut = text => ([...text].length > TEXT_MAX ? `${[...text].slice(0, TEXT_MA
 // A dead letter has many headers, and takes one line until it is opened.
 function details(m) {
     const pairs = html`<${Pairs} pairs=${[...attributes(m), ...Object.entries(m.headers)].map(pair => pair.map(cut))} />`;
-    return m.deaths.length ? html`<details><summary class="line"><${Text} text=${`Died ${death(m.deaths[0])}`} /></summary>${pairs}</details>` : pairs;
+    return m.deaths.length ? html`<details><summary><${Text} text=${`Died ${cause(m.deaths[0])}`} /></summary>${pairs}</details>` : pairs;
 }
 
 export const beginning = m => html`<div class=${m.deaths.length ? 'line' : ''}><${Text} text=${cut(m.body ?? 'Not text')} /></div>`;
@@ -157,9 +158,9 @@ const List = ({ place, verb, page: { messages, next } }) => html`
         ${place.from && html`<a href=${link({ ...place, from: undefined })}>First page</a>`}
         ${next && html`<a href=${link({ ...place, from: next })}>Next page</a>`}</p>`}`;
 
-const Which = ({ place: { mailbox }, subscription, subscriptions, stream }) => html`
+const Which = ({ place: { mailbox, id, key }, subscription, subscriptions, stream }) => html`
     <select aria-label="Which messages" value=${subscription ?? ''}
-        onChange=${e => go(e.target.value ? { mailbox, subscription: e.target.value } : { mailbox, scheduled: 1 })}>
+        onChange=${e => go({ mailbox, id, key, ...e.target.value ? { subscription: e.target.value } : { scheduled: 1 } })}>
         ${stream && !subscriptions.some(s => s.name === 'default') && html`<option value="default">Whole stream</option>`}
         ${subscriptions.map(s => html`<option value=${s.name}>Subscription ${s.name}</option>`)}
         <option value="">Scheduled</option>

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The nodes and sites: as cards for the overview, and as a page of their own.
-import { brief, count, duration, plural, size } from './format.js';
+import { brief, count, duration, moment, plural, size } from './format.js';
 import { siteLevel } from './health.js';
 import { html } from './html.js';
 import { Section } from './section.js';
@@ -59,7 +59,7 @@ const Sites = ({ sites: s }) => html`<div class=${`card node ${siteLevel(s)}`}>
     <span class=${`state ${siteLevel(s)}`}>${s.state === 'none' ? 'No standby' : s.state[0].toUpperCase() + s.state.slice(1)}</span>
     <p class="quiet">This node is at ${s.own}, generation ${s.generation}</p>
     ${s.standby && s.state !== 'superseded' && html`<dl class="usage">
-        <div><dt>Recovery point</dt><dd title=${s.safe_point}>${s.safe_point ? `${duration(s.safe_age_s)} ago` : 'none'}</dd></div>
+        <div><dt>Recovery point</dt><dd title=${s.safe_point && moment(s.safe_point)}>${s.safe_point ? `${duration(s.safe_age_s)} ago` : 'none'}</dd></div>
         <div><dt>Behind</dt><dd>${size(s.behind_bytes)}</dd></div>
         <div><dt>Incomplete</dt><dd>${plural(s.incomplete, 'partition')}</dd></div></dl>`}
 </div>`;

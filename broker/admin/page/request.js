@@ -2,6 +2,7 @@
 // Requests to the node's two APIs: its own below api/v1/, and RabbitMQ's below api/.
 
 const CHANGE_MS_MAX = 120000;
+const ALIVE_MS_MAX = 2000;
 
 // The page's own address may contain user and secret, with which fetch refuses to work.
 export const address = path => new URL(path, location.origin + location.pathname);
@@ -44,6 +45,9 @@ export async function request(path, options) {
     const value = reply.headers.get('Content-Type') === 'application/json' ? JSON.parse(await withFullHosts(text, options.signal)) : text.trim() || null;
     return { value, text, error: errorOf(reply, value), date: Date.parse(reply.headers.get('Date')) };
 }
+
+// Needs no login. After a refused login, the browser holds other requests back while it asks for a new one.
+export const isAlive = () => fetch(address('healthz'), { credentials: 'omit', signal: AbortSignal.timeout(ALIVE_MS_MAX) }).then(() => true, () => false);
 
 async function answered(method, path, input) {
     const reply = await request(path, { method, body: JSON.stringify(input), signal: AbortSignal.timeout(CHANGE_MS_MAX) }).catch(() => {

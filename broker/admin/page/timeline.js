@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // What happened in the cluster, newest first: lost nodes, failovers, crashes, moves.
 import { nodeNow } from './feed.js';
-import { clock, Host, Name, Text } from './format.js';
+import { clock, Host, moment, Name, Text, withLocalTimes } from './format.js';
 import { html } from './html.js';
 import { Section } from './section.js';
 
@@ -28,8 +28,8 @@ function About({ event: { queue, exchange, vhost, subject } }) {
 const Timeline = ({ events }) => events.length === 0 ? html`<p class="empty">Nothing has happened yet.</p>` : html`
     <ol class="timeline card">${events.toReversed().map(e => html`
         <li key=${`${e.node} ${e.time} ${e.text}`} class=${levels[e.level] ?? ''}>
-            <time datetime=${e.time} title=${new Date(e.time).toLocaleString('en-GB')}>${when(e.time)}</time>
-            <p><${Text} text=${e.text ?? ''} /><${About} event=${e} /><span class="quiet"> ${e.node}, ${e.process} [${e.kind}]</span></p>
+            <time datetime=${e.time} title=${moment(e.time)}>${when(e.time)}</time>
+            <p><${Text} text=${withLocalTimes(e.text ?? '')} /><${About} event=${e} /><span class="quiet"> ${e.node}, ${e.process} [${e.kind}]</span></p>
         </li>`)}
     </ol>`;
 

@@ -10,7 +10,7 @@ from harness import until
 
 class Rates(harness.Case):
     def test_a_leader_that_answers_again_is_no_traffic(self):
-        cluster = self.start(count=1, config={'failure': {'timeout': '60s', 'watchdog': '5m'}})
+        cluster = self.start(count=1, config={'failure': {'timeout': '15s', 'watchdog': '5m'}})
         node = cluster['n1']
 
         def series(name):
