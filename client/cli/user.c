@@ -40,6 +40,11 @@ int user_parse(struct cli *cli, const struct arg *args, char **argv, struct posi
     return code == EXIT_DONE ? args_user(cli, p->items[0]) : code;
 }
 
+/* A login for the user without logins is wrong usage. */
+static int store_failed(const struct cli *cli, const char *name, const mr_error *error) {
+    return strcmp(name, USER_ANONYMOUS) == 0 ? cli_fail_guarded(cli, error) : cli_fail(cli, error);
+}
+
 struct patterns {
     const char *items[USER_RULES_MAX];
     size_t count;
@@ -347,7 +352,7 @@ static int key_done(const struct cli *cli, const struct key_file *k, const mr_er
     bool unknown = error->code == MR_EUNKNOWN;
     if (error->code != MR_OK && !unknown) {
         unlink(k->beside);
-        return cli_fail(cli, error);
+        return store_failed(cli, k->user, error);
     }
     int failure = rename_durably(k->beside, k->path);
     if (failure)
@@ -417,7 +422,7 @@ static int create(struct cli *cli, char **argv) {
         return create_with_key(cli, &d, path);
     mr_error error;
     if (mr_user_store(cli->client, &d.user, &d.access, &d.limits, MR_TIMEOUT_DEFAULT, &error) != MR_OK)
-        return cli_fail(cli, &error);
+        return store_failed(cli, p.items[0], &error);
     return cli_done(cli, "user", p.items[0]);
 }
 
@@ -499,7 +504,7 @@ static int update(struct cli *cli, char **argv) {
         return code;
     if (error.code == MR_OK && edit.lost[0] && !cli->json)
         print_line(stdout, "the new patterns have replaced%s; name a pattern again to keep it", edit.lost);
-    return error.code == MR_OK ? cli_done(cli, "updated", p.items[0]) : cli_fail(cli, &error);
+    return error.code == MR_OK ? cli_done(cli, "updated", p.items[0]) : store_failed(cli, p.items[0], &error);
 }
 
 static int delete (struct cli *cli, char **argv) {
