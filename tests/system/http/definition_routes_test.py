@@ -68,6 +68,18 @@ class Routes(harness.Case):
         self.done(f'v1/exchanges/{own}/delete', user)
         self.done(f'v1/mailboxes/{own}/delete', user, if_empty=True)
 
+    def test_a_permission_on_a_subscription_is_enough(self):
+        user = self.tenant()
+        self.done('permissions/@/@', method='PUT', configure='^log/own$', write='', read='^log/own$')
+        self.cli('mailbox create log --stream')
+        for name in 'own', 'other':
+            self.cli(f'subscription create log {name}')
+        for change in 'purge', 'delete':
+            path = f'v1/mailboxes/vh.@.log/{change}'
+            harness.until(lambda: self.ask(path, user, subscription='own')[0] == 200, change)
+            self.assertEqual(self.ask(path, user, subscription='other')[0], 403)
+        self.assertEqual(self.ask(path, user)[0], 403)
+
     def test_an_exclusive_queue_stays_with_its_connection(self):
         channel = self.enterContext(self.cluster['n1'].pika(virtual_host=self.name)).channel()
         channel.queue_declare('q', exclusive=True)
