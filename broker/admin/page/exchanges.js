@@ -31,7 +31,7 @@ const NewExchange = ({ hosts, place }) => hosts?.length > 0 && html`<${Folded} l
     <${Field} label="Name" name="name" required />
     <${HostChoice} hosts=${hosts} place=${place} />
     <${Choice} label="Type" name="type" options=${['direct', 'topic', 'fanout', 'headers']} />
-    <${Field} label="Alternate exchange" name="alternate" placeholder="gets the messages that match no binding" />
+    <${Field} label="Alternate exchange" name="alternate" placeholder="gets what matches no binding" />
     <${Check} label="Internal: only other exchanges publish to it" name="internal" />
 <//><//>`;
 

@@ -87,7 +87,7 @@ export const Actions = ({ path, may, aside, rewindable }) => html`<div class="ac
     ${rewindable.length > 0 && html`<${Action} title="Rewind a subscription" label="Rewind" run=${fields => rewind(path, fields)}>
         <p>Deliver retained messages again. You see their number first. "new" ends a replay. A time is in the zone of your browser.</p>
         <${Choice} label="Subscription" name="subscription" options=${rewindable} />
-        <${Field} label="From" name="from" required placeholder="1h, first, an offset, 16:00 or 2026-01-31 16:00" />
+        <${Field} label="From a time, an offset or first" name="from" required placeholder="1h, 16:00, 2026-01-31 16:00" />
     <//>`}
 </div>`;
 
