@@ -106,7 +106,9 @@ async function aSentenceGetsTheBrowsersTimes(page) {
 async function aVirtualHostShowsItsNativePublishers(page) {
     for (const mailbox of ['vh.shop.flood', 'elsewhere']) {
         await mailroom('mailbox', 'create', mailbox);
-        start('publish', mailbox, '--lines').stdin.write('job\n');
+        const { stdin } = start('publish', mailbox, '--lines');
+        stdin.on('error', () => {}); // the client is killed below
+        setInterval(() => stdin.write('job\n'), 500).unref();
     }
     const publisher = mailbox => page.getByRole('row').filter({ has: page.getByRole('link', { name: mailbox }) });
     await follow(page, 'Connections');
@@ -127,10 +129,8 @@ async function anOpenPageFollowsItsRights() {
     tenant = await open(`${await createUser('ann', '--consume', 'short')}#mailbox=orders`);
     await tenant.getByText('You may not see this mailbox.').waitFor();
     await mailroom('user', 'update', 'ann', '--consume', 'orders');
-    await eventually('the mailbox, when the user returns to the window', async () => {
-        await tenant.evaluate(() => dispatchEvent(new Event('focus')));
-        return tenant.locator('.finding:has(b)').count();
-    });
+    await tenant.evaluate(() => dispatchEvent(new Event('focus')));
+    await tenant.locator('.finding:has(b)').waitFor();
 }
 
 async function aNodeThatStartsAloneClaimsNothing(page) {

@@ -66,6 +66,10 @@ class OneNode(Steps):
         self.assertEqual(self.find('--key ada')[-1]['id'], '4711')
         self.assertRegex(self.do('mailbox peek @ --key ada').stdout, r'id 4711, key ada\n  died in \S+: rejected\n')
 
+    def test_a_match_has_the_message_id_by_which_it_was_found(self):
+        self.do('mailbox create @', 'publish @ order --header message-id=4711')
+        self.assertEqual([match['id'] for match in self.find('--id 4711')], ['4711'])
+
     def test_only_whole_values_match(self):
         self.do('mailbox create @', 'publish @ order --id 4711 --key ada')
         for options in '--id 471', '--id 47111', '--key ad', '--key 4711', '--id ada':
