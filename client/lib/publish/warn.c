@@ -26,7 +26,6 @@ void attributes_warn(mr_client *c, const char *mailbox, bool has_id, bool has_pr
 
 /* A lookup for each message would slow a program down. A sink belongs to one request of a person. */
 void attributes_warn_once(mr_client *c, const char *mailbox, const mr_publication *message, usec_t deadline) {
-    enum { LOOKUP_MS_MAX = 1000 };
     mr_publication p;
     options_copy(&p, sizeof p, message, "message", NULL);
     bool has_id = p.id != NULL, has_priority = p.priority != 0;
@@ -42,5 +41,5 @@ void attributes_warn_once(mr_client *c, const char *mailbox, const mr_publicatio
     }
     client_unlock(c);
     int64_t left_ms = MAX(deadline - clock_now(), 0) / USEC_MS;
-    attributes_warn(c, mailbox, has_id, has_priority, MIN(left_ms, LOOKUP_MS_MAX));
+    attributes_warn(c, mailbox, has_id, has_priority, left_ms);
 }
