@@ -209,6 +209,7 @@ struct row {
     const struct metered_subscription *subscription; /* NULL: the row is for the whole mailbox */
     bool stuck;
     uint64_t unsettled, traffic;
+    bool is_surplus; /* see share_of_temporaries */
 };
 
 /* The best MAILBOX_METRICS_MAX of any number of rows, without sorting all of them. */
@@ -218,22 +219,18 @@ struct best_rows {
     struct row rows[2 * MAILBOX_METRICS_MAX];
 };
 
-/* Reply queues come in thousands, and hold a few messages at most. */
-static bool is_passing(const struct row *r) {
-    enum { BACKLOG_MIN = 100 };
-    return r->box->has_lifetime && r->unsettled < BACKLOG_MIN;
-}
-
 static int by_rank(const void *a, const void *b) {
     const struct row *x = a, *y = b;
+    if (x->is_surplus != y->is_surplus)
+        return x->is_surplus ? 1 : -1;
     if (x->stuck != y->stuck)
         return x->stuck ? -1 : 1;
-    if (is_passing(x) != is_passing(y))
-        return is_passing(x) ? 1 : -1;
     if (x->unsettled != y->unsettled)
         return x->unsettled > y->unsettled ? -1 : 1;
     if (x->traffic != y->traffic)
         return x->traffic > y->traffic ? -1 : 1;
+    if (x->box->has_lifetime != y->box->has_lifetime)
+        return x->box->has_lifetime ? 1 : -1;
     int order = strcmp(x->box->name, y->box->name);
     return order || !x->subscription ? order : strcmp(x->subscription->name, y->subscription->name);
 }
@@ -261,6 +258,27 @@ static void best_offer(struct best_rows *best, struct row r) {
 static struct row row_of(const struct mailbox_metrics *m, const struct metered_mailbox *box,
                          const struct metered_subscription *s) {
     return (struct row){box, s, s->level == MR_LEVEL_ATTENTION, s->unsettled, box->look == m->looks ? s->traffic : 0};
+}
+
+/* Reply queues come in thousands, and all may be busy or stuck at once. So the subscriptions of mailboxes with a
+ * lifetime compete for half of the rows, and get more only if others leave them. Returns the last one that
+ * competes, or a row without a mailbox if all do. */
+static struct row share_of_temporaries(const struct mailbox_metrics *m) {
+    enum { SHARE = MAILBOX_METRICS_MAX / 2 };
+    struct best_rows *best = xcalloc(1, sizeof *best);
+    for (const struct metered_mailbox *box = m->mailboxes; box; box = box->hh.next)
+        for (const struct metered_subscription *s = box->subscriptions; s && box->has_lifetime; s = s->next)
+            if (s->listed)
+                best_offer(best, row_of(m, box, s));
+    best_sort(best);
+    const struct row last = best->count > SHARE ? best->rows[SHARE - 1] : (struct row){0};
+    free(best);
+    return last;
+}
+
+static struct row mark_surplus(struct row r, const struct row *last) {
+    r.is_surplus = r.box->has_lifetime && last->box && by_rank(&r, last) > 0;
+    return r;
 }
 
 /* The age of a sum is that of the oldest message that is not meant to wait. */
@@ -356,10 +374,15 @@ static void add_lines(struct text *out, struct line *lines, size_t count, int64_
     }
 }
 
-static void add_subscriptions(struct text *out, const struct mailbox_metrics *m, struct best_rows *best,
-                              int64_t now_us) {
+static void add_subscriptions(struct text *out, const struct mailbox_metrics *m, int64_t now_us) {
     struct line lines[MAILBOX_METRICS_MAX + 1] = {0};
     struct metered_subscription others = {0};
+    struct best_rows *best = xcalloc(1, sizeof *best);
+    const struct row last = share_of_temporaries(m);
+    for (const struct metered_mailbox *box = m->mailboxes; box; box = box->hh.next)
+        for (const struct metered_subscription *s = box->subscriptions; s; s = s->next)
+            if (s->listed)
+                best_offer(best, mark_surplus(row_of(m, box, s), &last));
     best_sort(best);
     for (size_t i = 0; i < best->count; i++) {
         const struct row *r = &best->rows[i];
@@ -370,12 +393,13 @@ static void add_subscriptions(struct text *out, const struct mailbox_metrics *m,
     if (best->has_dropped) {
         for (const struct metered_mailbox *box = m->mailboxes; box; box = box->hh.next)
             for (const struct metered_subscription *s = box->subscriptions; s; s = s->next)
-                if (s->listed && best_excludes(best, row_of(m, box, s)))
+                if (s->listed && best_excludes(best, mark_surplus(row_of(m, box, s), &last)))
                     add_to_sum(&others, s);
         lines[best->count].values = &others;
         text_add(&lines[best->count].labels, "mailbox=\"(others)\",subscription=\"\"");
     }
     add_lines(out, lines, best->count + best->has_dropped, now_us);
+    free(best);
 }
 
 static void add_totals(struct text *out, unsigned mailboxes, uint64_t without_leader) {
@@ -432,7 +456,6 @@ static void add_stream_counts(struct text *out, const struct mailbox_metrics *m)
 
 void mailbox_metrics_write(const struct mailbox_metrics *m, int64_t now_us, struct text *out) {
     struct best_rows *mailboxes = xcalloc(MAILBOX_VALUES, sizeof *mailboxes);
-    struct best_rows *subscriptions = xcalloc(1, sizeof *subscriptions);
     uint64_t sums[MAILBOX_VALUES] = {0}, without_leader = 0;
     for (const struct metered_mailbox *box = m->mailboxes; box; box = box->hh.next) {
         without_leader += box->without_leader;
@@ -441,16 +464,12 @@ void mailbox_metrics_write(const struct mailbox_metrics *m, int64_t now_us, stru
             if (box->gauges[k] && is_exported_gauge(&of_mailbox[k]))
                 best_offer(&mailboxes[k], (struct row){.box = box, .unsettled = k == MAILBOX_lag ? box->gauges[k] : 0});
         }
-        for (const struct metered_subscription *s = box->subscriptions; s; s = s->next)
-            if (s->listed)
-                best_offer(subscriptions, row_of(m, box, s));
     }
     add_totals(out, HASH_COUNT(m->mailboxes), without_leader);
     for (int k = 0; k < MAILBOX_VALUES; k++)
         if (is_exported_gauge(&of_mailbox[k]))
             add_gauge(out, k, &mailboxes[k], sums[k]);
     add_stream_counts(out, m);
-    add_subscriptions(out, m, subscriptions, now_us);
-    free(subscriptions);
+    add_subscriptions(out, m, now_us);
     free(mailboxes);
 }

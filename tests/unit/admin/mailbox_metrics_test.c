@@ -100,9 +100,21 @@ Test(mailbox_metrics, a_lasting_mailbox_is_listed_before_reply_queues) {
     for (size_t i = 0; i < MANY - 1; i++) {
         mailboxes[i].has_lifetime = true;
         subscriptions[i].ready = 1;
+        subscriptions[i].verdict = &stuck;
     }
     cr_assert_eq(read_value(&s, "waiting_messages", "m0599"), 0);
-    cr_assert_eq(read_value(&s, "waiting_messages", "m0598"), -1);
+    cr_assert_eq(read_value(&s, "waiting_messages", "m0498"), 1);
+    cr_assert_eq(read_value(&s, "waiting_messages", "m0499"), -1);
+    cr_assert_eq(read_value(&s, "waiting_messages", "(others)"), 100);
+    forget_all();
+}
+
+Test(mailbox_metrics, idle_reply_queues_take_no_row_from_a_lasting_mailbox) {
+    struct status_list s = stats_of(MANY);
+    for (size_t i = 0; i < 100; i++)
+        mailboxes[i].has_lifetime = true;
+    cr_assert_eq(read_value(&s, "waiting_messages", "m0599"), 0);
+    cr_assert_eq(read_value(&s, "waiting_messages", "m0000"), -1);
     forget_all();
 }
 
@@ -110,8 +122,8 @@ Test(mailbox_metrics, a_temporary_mailbox_in_trouble_is_listed_before_lasting_on
     struct status_list s = stats_of(MANY);
     mailboxes[MANY - 1].has_lifetime = mailboxes[MANY - 2].has_lifetime = true;
     subscriptions[MANY - 1].verdict = &stuck;
-    subscriptions[MANY - 2].ready = 5000;
+    subscriptions[MANY - 2].ready = 2;
     cr_assert_eq(read_value(&s, "waiting_messages", "m0599"), 0);
-    cr_assert_eq(read_value(&s, "waiting_messages", "m0598"), 5000);
+    cr_assert_eq(read_value(&s, "waiting_messages", "m0598"), 2);
     forget_all();
 }
