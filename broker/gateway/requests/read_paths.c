@@ -110,7 +110,8 @@ bool read_path_allowed(const struct session *s, struct user_object from, const s
                        char text[ERR_DETAIL_BYTES]) {
     if (rights_on(s, MAY_CONSUME, from, NULL) || !reaches_user(s, to))
         return true;
-    return rights_deny(s, text,
-                       "lead messages to where it can read them, without the right --consume on %s '%.128s'",
-                       from.kind == OBJECT_EXCHANGE ? "exchange" : "mailbox", from.stored);
+    return rights_deny(
+        s, text,
+        "lead messages to where it may be able to read them, without the right --consume on %s '%.128s'",
+        from.kind == OBJECT_EXCHANGE ? "exchange" : "mailbox", from.stored);
 }

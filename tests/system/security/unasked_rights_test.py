@@ -125,6 +125,10 @@ class Monitoring(harness.Case):
         for path in 'queues', 'v1/mailboxes':
             until(lambda: 'vh.other' not in (text := self.request('GET', path, user=user)[1]) and
                   '"other"' not in text and 'jobs' in text, path)
+        until(lambda: [host['name'] for host in json.loads(self.request('GET', 'vhosts', user=user)[1])] == [self.name],
+              'only the own virtual host')
+        self.assertIn('no majority of replicas, first', self.do('--json cluster status').stdout)
+        self.assertNotIn(', first', self.do('--json cluster status', user=user).stdout)
         self.do('user update @ --max-connections 9')
         for _ in self.restore_from_exports():
             self.expect_hosts(user, self.name)

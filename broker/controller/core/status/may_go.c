@@ -113,7 +113,7 @@ static char *why_not(struct controller *c, const struct need *needs, const struc
                  c->config->node);
     else if (need->partitions)
         snprintf(text, TEXT_BYTES,
-                 "%" PRIu64 " partition%s would have no majority of replicas, first %s/%u: %s",
+                 "%" PRIu64 " partition%s would have no majority of replicas" WHY_NOT_EXAMPLE "%s/%u: %s",
                  need->partitions, need->partitions == 1 ? "" : "s",
                  metadata_mailbox(c->metadata, need->first->mailbox)->name, need->first->number,
                  cause(c, needs, n, need->first_set, need->first));
