@@ -100,6 +100,9 @@ class OneNode(Steps):
         until(lambda: len(self.find('--id 17')) == 2, 'the end of the move')
         self.assertEqual(self.purge('--id 17'), counts(stored=1, aside=1))
         self.assertEqual(self.exported(), ['own'])
+        self.reject(self.name)
+        self.expect(self.aside, ['own'])
+        self.assertEqual(self.find('--id 17'), [])
 
     def test_a_long_result_is_cut_with_a_warning(self):
         self.do('mailbox create @ --partitions 3', 'publish @ job --key ada --count 150')

@@ -58,11 +58,11 @@ static bool is_match(const struct search *s, const struct batch_message *m) {
     struct batch_attributes a;
     if (what->key.len)
         return equals(m->key, what->key);
-    if (equals(search_id(m), what->id))
-        return true;
-    if (s->cancels || !m->headers || !equals(batch_header_value(m, DEAD_ID_HEADER), what->id))
-        return false;
-    return !attributes_read(m->attributes, &a) || !a.id.size;
+    bool has_own_id = attributes_read(m->attributes, &a) && a.id.size;
+    if (has_own_id || s->cancels || !m->headers)
+        return equals(search_id(m), what->id);
+    const struct batch_string before_death = batch_header_value(m, DEAD_ID_HEADER);
+    return equals(before_death.size ? before_death : search_id(m), what->id);
 }
 
 static void take_match(struct peek *p, const struct mailbox *box, const struct batch_message *m,
