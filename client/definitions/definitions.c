@@ -56,7 +56,8 @@ bool apply_guard(struct apply *a, const json_t *entry, struct mistake mistake) {
     if (refuses)
         document_error(a->document, entry, "%s", mistake.text);
     else
-        apply_warn(a, "%s: %s", a->document->place, mistake.text);
+        apply_warn(a, "%s: %s%s", a->document->place, mistake.refuses ? "applied as exported, but " : "",
+                   mistake.text);
     return !refuses;
 }
 
@@ -210,17 +211,24 @@ static void collect_errors(const struct apply *a) {
         json_array_clear(r->changes);
 }
 
-static bool has_keys_in_order(json_t *object, const char *const *keys) {
-    void *at = json_object_iter(object);
-    for (; at && *keys && strcmp(json_object_iter_key(at), *keys) == 0; keys++)
-        at = json_object_iter_next(object, at);
-    return !at && !*keys;
+/* The export of a virtual host has just four sections, and nothing of another host. */
+static bool is_of_one_host(json_t *root) {
+    json_t *vhosts = json_object_get(root, "vhosts"), *unused;
+    const char *name, *vhost = json_object_iter_key(json_object_iter(vhosts));
+    if (json_object_size(root) != 4 || !json_is_array(json_object_get(root, "policies")))
+        return false;
+    if (!json_is_object(vhosts) || json_object_size(vhosts) > 1)
+        return false;
+    json_object_foreach(json_object_get(root, "mailboxes"), name, unused) {
+        if (!declared_in_vhost(vhost ? vhost : "/", name))
+            return false;
+    }
+    return true;
 }
 
 /* An export has no mark, but it writes keys that nobody needs to write: `users` even if there are none, and
- * each user's flags and lists. That of a virtual host has its four sections in a fixed order instead. */
+ * each user's flags and lists. */
 static bool looks_exported(json_t *root) {
-    static const char *const of_host[] = {"mailboxes", "exchanges", "policies", "vhosts", NULL};
     static const char *const of_user[] = {"admin", "observe", "rules", "keys", NULL};
     json_t *users = json_object_get(root, "users"), *user;
     const char *name;
@@ -232,7 +240,7 @@ static bool looks_exported(json_t *root) {
             if (!json_object_get(user, *key))
                 return false;
     }
-    return json_is_object(users) || has_keys_in_order(root, of_host);
+    return json_is_object(users) || is_of_one_host(root);
 }
 
 int definitions_apply(mr_client *client, struct document *d, const struct definitions_options *options,

@@ -59,7 +59,6 @@ json_t *price_json(const struct price *p);
 
 #define PRICE_NOT_CONFIRMED "not confirmed: to lose these messages, add --yes"
 
-enum { PRICE_TEXT_BYTES = 768 };
 /* For a mailbox of price_json: "would remove 95 stored messages"; "": it loses none. */
 const char *price_text(const json_t *mailbox, bool made, char out[PRICE_TEXT_BYTES]);
 

@@ -95,6 +95,7 @@ nav:
       - The supervisor: broker/supervisor/README.md
       - The client library: client/lib/README.md
       - The protocol: proto/README.md
+      - The model: proto/model/README.md
       - Settings: proto/model/settings/README.md
       - Counters: proto/model/status/README.md
       - The tests: tests/README.md

@@ -7,6 +7,7 @@
 
 #include "base/text.h"
 #include "base/units.h"
+#include "model/aside.h"
 #include "model/exchange_arguments.h"
 #include "model/password.h"
 #include "model/settings/setting_words.h"
@@ -78,6 +79,9 @@ static struct mistake binding_mistake(const struct exchange_change *c, enum exch
     const char *part = NULL;
     struct argument idle;
     char name[SHOWN_NAME_BYTES];
+    const struct argument match = {.name = BINDING_MATCH, .name_size = strlen(BINDING_MATCH)};
+    if (by_headers && is_header(c, &match))
+        return REFUSAL(BINDING_MATCH " is no header of a message; leave it out, and set match to all or any");
     if (c->binding.headers_size && !by_headers)
         part = "headers";
     else if (key_selects(c) && (by_headers || type == EXCHANGE_FANOUT))
@@ -123,6 +127,15 @@ struct mistake policy_mistake(const struct policy *p) {
     if (p->fields && is_for_exchanges)
         return REFUSAL("exchanges have no settings but alternate");
     return none;
+}
+
+struct mistake name_mistake(const char *mailbox, const struct mailbox_settings *s) {
+    if (aside_use(mailbox, s) != ASIDE_LONG_NAME || dead_letters_wanted(s))
+        return none;
+    return WARNING(
+        "the stored name has more than %d bytes, so there is no aside, and failed jobs wait as dying; "
+        "choose a shorter name, or a dead-letter target",
+        ASIDE_SOURCE_BYTES_MAX);
 }
 
 struct mistake update_mistake(const struct settings_request *update) {

@@ -27,6 +27,8 @@ struct mistake exchange_mistake(const struct exchanges *x, const struct exchange
 /* A key or setting that the policy's targets lack. */
 struct mistake policy_mistake(const struct policy *p);
 
+/* A new mailbox whose name leaves no room for that of its aside. */
+struct mistake name_mistake(const char *mailbox, const struct mailbox_settings *s);
 /* An update that names no setting, or a fixed one. */
 struct mistake update_mistake(const struct settings_request *update);
 /* An update that lifts a limit of retention without naming that limit. has: the mailbox's own settings. */

@@ -35,14 +35,6 @@ const struct setting *setting_labelled(const char *label) {
     return NULL;
 }
 
-const struct setting *setting_of_option(const char *label) {
-    SETTINGS_FOREACH(row) {
-        if (row->help[0] && row->type == SETTING_FLAG && choice_equal(label, row->option + strlen("--")))
-            return row;
-    }
-    return NULL;
-}
-
 static json_t *text_of(const struct setting *row, const struct mailbox_settings *s) {
     char text[SETTING_EXPECTED_BYTES];
     if (row->type != SETTING_CHOICE && !setting_is_on(row, s))

@@ -15,8 +15,6 @@ enum { SETTING_LABEL_BYTES = 32 };
 const char *setting_label(const struct setting *row, char out[SETTING_LABEL_BYTES]);
 /* Returns the row of a form's field, or NULL if there is no such field. */
 const struct setting *setting_labelled(const char *label);
-/* Returns the row of a flag of `mailbox create`, such as "stream", or NULL. Some flags have no field. */
-const struct setting *setting_of_option(const char *label);
 /* Returns the texts of the settings that `fields` (enum settings_field) names. */
 json_t *setting_texts(const struct mailbox_settings *s, uint32_t fields);
 /* Appends a sentence for each argument without an effect. */

@@ -5,6 +5,7 @@
 #include "base/units.h"
 #include "client/lib/admin/admin_private.h"
 #include "client/lib/publish/publish.h"
+#include "model/removal.h"
 #include "model/status/states.h"
 
 int guard_apply(mr_client *c, const char *kind, const char *name, struct mistake m, mr_error *error) {
@@ -54,6 +55,28 @@ int guard_update(mr_client *c, const char *mailbox, const struct settings_reques
     }
     mr_info_free(found);
     return code;
+}
+
+struct mistake guard_removal(mr_client *c, const char *mailbox, const struct settings_request *update,
+                             int64_t timeout_ms) {
+    struct mistake warning = {0};
+    const mr_resolved *found = NULL;
+    const mr_price *price = NULL;
+    char text[PRICE_TEXT_BYTES];
+    if (warnings_wanted(c) && mr_mailbox_resolve(c, mailbox, timeout_ms / 2, &found, NULL) == MR_OK &&
+        found->declared) {
+        const struct mailbox_settings now = internal_in_force(found->declared);
+        struct mailbox_settings next = now;
+        settings_merge(&next, &update->values, request_fields(update));
+        if (settings_may_remove(&now, &next))
+            internal_mailbox_price(c, mailbox, &next, false, timeout_ms / 2, &price, NULL);
+    }
+    if (price && price_describe(price, "", true, text)[0])
+        snprintf(warning.text, sizeof warning.text, "this %.*s", (int)(sizeof warning.text - sizeof "this "),
+                 text);
+    mr_info_free(price);
+    mr_info_free(found);
+    return warning;
 }
 
 bool guard_lacks_mailbox(mr_client *c, const char *name, int64_t timeout_ms) {

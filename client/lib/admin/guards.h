@@ -8,7 +8,7 @@
 #define MAILROOM_CLIENT_GUARDS_H
 
 #include "client/lib/core/warnings.h"
-#include "model/exchanges.h"
+#include "model/mistakes.h"
 #include "model/settings/setting_notes.h"
 #include "model/settings/settings_request.h"
 
@@ -19,6 +19,10 @@ int guarded_exchange_change(mr_client *c, const struct exchange_change *change, 
 /* Before an update: update_mistake and retention_mistake. */
 int guard_update(mr_client *c, const char *mailbox, const struct settings_request *update, int64_t timeout_ms,
                  mr_error *error);
+/* Before an update that needs no consent: the warning of the messages that it removes, for when it is made.
+ */
+struct mistake guard_removal(mr_client *c, const char *mailbox, const struct settings_request *update,
+                             int64_t timeout_ms);
 /* After a creation or an update that has set `fields`: the cautions of settings/setting_notes.h, and missing
  * dead-letter targets. */
 void guard_settings(mr_client *c, const char *mailbox, uint32_t fields, bool creates, int64_t timeout_ms);

@@ -1,5 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Asks the leaders of a mailbox what a change would remove. */
+#include <inttypes.h>
+#include <stdarg.h>
+#include <string.h>
+
+#include "base/text.h"
+#include "base/units.h"
 #include "client/lib/admin/admin_private.h"
 #include "client/lib/core/abi.h"
 
@@ -59,4 +65,39 @@ int mr_mailbox_price(mr_client *c, const char *mailbox, const mr_settings *setti
     if (code != MR_OK)
         return code;
     return internal_mailbox_price(c, mailbox, settings ? &s : NULL, flags != 0, timeout_ms, price, error);
+}
+
+__attribute__((format(printf, 2, 3))) static void add_clause(char out[PRICE_TEXT_BYTES], const char *format,
+                                                             ...) {
+    text_append(out, PRICE_TEXT_BYTES, "%s", out[0] ? ", " : "");
+    size_t size = strlen(out);
+    TEXT_FORMAT(out + size, PRICE_TEXT_BYTES - size, format);
+}
+
+static const char *plural(uint64_t count) {
+    return count == 1 ? "" : "s";
+}
+
+const char *price_describe(const mr_price *p, const char *crowded, bool made, char out[PRICE_TEXT_BYTES]) {
+    const char *verb = made ? "removes" : "would remove", *rest = p->removed ? "other" : "stored";
+    int64_t seconds = (p->sooner_in_ms + 999) / 1000;
+    char duration[32];
+    out[0] = 0;
+    if (p->at_most)
+        verb = "may remove up to";
+    if (p->removed)
+        add_clause(out, "%s %" PRIu64 " stored message%s", verb, p->removed, plural(p->removed));
+    if (p->dead_letters)
+        add_clause(out, "%" PRIu64 " of them as dead letters", p->dead_letters);
+    if (p->dead_letters && crowded[0])
+        add_clause(out, "for which %s may drop its oldest", crowded);
+    if (p->at_risk)
+        add_clause(out, "may remove %" PRIu64 " %s message%s later", p->at_risk, rest, plural(p->at_risk));
+    if (p->sooner)
+        add_clause(out, "%s %" PRIu64 " %s message%s expire sooner (the first in %s)",
+                   made ? "lets" : "would let", p->sooner, rest, plural(p->sooner),
+                   duration_format(seconds * USEC_S, duration));
+    if (p->incomplete)
+        add_clause(out, "may remove messages that cannot be counted now");
+    return out;
 }

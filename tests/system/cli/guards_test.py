@@ -148,10 +148,10 @@ def as_options(words):
     return ' '.join(f'--{key} {value}' for key, value in words.items())
 
 
-def create(words):
-    return dict(cli=trials.cli(f'mailbox create @.new {as_options(words)}'),
-                c=lambda c, name: c.settings('mr_mailbox_ensure_with', name + b'.new', words),
-                file=trials.apply(mailboxes={'@.new': words}), api=api('mailboxes', name='@.new', settings=words))
+def create(words, new='@.new'):
+    return dict(cli=trials.cli(f'mailbox create {new} {as_options(words)}'),
+                c=lambda c, name: c.settings('mr_mailbox_ensure_with', name + new[1:].encode(), words),
+                file=trials.apply(mailboxes={new: words}), api=api('mailboxes', name=new, settings=words))
 
 
 def update(words, without=()):
@@ -210,11 +210,13 @@ def publish_10(node, name):
         connection.close()
 
 
+SHORT = {'max-messages': '1', 'overflow': 'drop-oldest'}
 BOTH_LIMITS = ['mailbox update @ --retain 7d --retain 10GiB']
 TABLE = {
     'key on headers': bind('a headers exchange ignores the key', 'amq.headers', key='invoice.pdf'),
     'key on fanout': bind('a fanout exchange ignores the key', 'amq.fanout', key='eu'),
     'header on topic': bind('a topic exchange ignores headers', 'amq.topic', key='#', headers={'region': 'eu'}),
+    'x-match as a header': bind('x-match is no header', 'amq.match', headers={'x-match': 'any', 'format': 'pdf'}),
     'only an x- argument': warning("'x-tenant' selects no messages", **bind_arguments('amq.match', {'x-tenant': 'a'})),
     'argument on topic': warning("'region' selects no messages", **bind_arguments('amq.topic', {'region': 'eu'})),
     'misspelt alternate': refusal('write alternate-exchange', **exchange_arguments({'alternate_exchange': 'fan'})),
@@ -223,6 +225,10 @@ TABLE = {
     'idle setting': warning('no effect without dead-letter-exchange', **create({'dead-letter-key': 'k'})),
     'missing target': warning("dead-letter: 'nowhere' does not exist", **create({'dead-letter': 'nowhere'})),
     'missing later target': warning("dead-letter: 'nowhere' does not exist", **update({'dead-letter': 'nowhere'})),
+    'long name': warning('there is no aside', **create({'ttl': '1h'}, '@' + 'n' * 119)),
+    'lower limit': warning(
+        'stored message', ['publish @ a b c'], c=lambda c, name: c.settings('mr_mailbox_update_with', name, SHORT),
+        cli=trials.cli(f'mailbox update @ {as_options(SHORT)} --yes'), api=api('mailboxes/@/settings', settings=SHORT)),
     'fixed setting': refusal('is fixed when a mailbox is created', **update({'partitions': '2'})),
     'no setting': refusal('expected at least one setting to change', **update({}, without=['file'])),
     # The form has a field for each limit, and keeps the other one.
@@ -323,6 +329,7 @@ class Guards(harness.Case):
         self.do('mailbox create @', 'exchange create @ --type fanout')
         trials.amqp091('queue_bind', queue='@', exchange='@', routing_key='eu')(self.node, self.name)
         exports = [self.node.cli(f'definitions export {words}').stdout for words in ('', '--json', '--vhost /')]
+        exports.append(json.dumps(self.node.json('definitions export --vhost /'), sort_keys=True))
         for way, use in bind('', self.name, key='eu').ways.items():
             with self.subTest(way):
                 use(*((self.library, self.name.encode()) if way in ('c', 'c_async') else (self.node, self.name)))
@@ -330,6 +337,12 @@ class Guards(harness.Case):
             self.do('exchange unbind @ @ --key eu')
             self.assertIn('exchange ignores the key', self.node.cli('definitions apply -', input=export).stderr)
             self.assertIn(f'-> {self.name}, key eu', self.do('exchange list').stdout)
+
+    def test_a_file_of_several_hosts_is_no_export(self):
+        self.do('mailbox create @')
+        write = trials.apply(mailboxes={'@': {}}, exchanges={'amq.fanout': {'bindings': [dict(mailbox='@', key='eu')]}},
+                             policies=[], vhosts={'shop': {}})
+        self.assertRaisesRegex(Failed, 'ignores the key', write, self.node, self.name)
 
     def test_rabbitmq_tools_keep_their_answers(self):
         self.do('mailbox create @')
@@ -348,6 +361,16 @@ class Guards(harness.Case):
             self.assertRegex(self.node.cli(f'mailbox show lift.{way}').stdout, 'retain +7d,10GiB')
             self.assertNotIn('warning', lift(self.node, f'lift.{way}'))
             self.assertNotIn('GiB', self.node.cli(f'mailbox show lift.{way}').stdout)
+
+    def test_a_creation_takes_the_same_words(self):
+        for way, use in create({'retain': '1h,1GiB', 'retry-backoff': '1s..5m'}).items():
+            use(*((self.library, way.encode()) if way == 'c' else (self.node, way)))
+            self.assertRegex(self.node.cli(f'mailbox show {way}.new').stdout, '(?s)(?=.*1h,1GiB).*1s..5m')
+
+    def test_a_file_warns_of_a_policy_that_misses_its_new_stream(self):
+        write = trials.apply(mailboxes={'@': {'stream': True}},
+                             policies=[{'name': '@', 'pattern': '^@$', 'max-bytes': '1GiB', 'ttl': '1h'}])
+        self.assertIn('a stream needs apply-to streams', write(self.node, self.name))
 
     def test_a_time_in_1970_is_imported_and_a_recent_one_is_published(self):
         self.do('mailbox create @')
