@@ -212,9 +212,10 @@ class Programs(Protocols):
 
     def test_the_first_declaration_outlasts_updates(self):
         stream = {'x-queue-type': 'stream', 'x-max-age': '7D', 'x-max-length-bytes': 1 << 30}
+        of_stream = ['--retain 1h,0B', '--retain 2GiB', '--ack-timeout 5s']
         for self.name, arguments, updates in (('plain', {}, UPDATES), ('many', MANY, UPDATES),
                                               ('large', {**MANY, 'note': 'x' * 3000}, ['--ttl 0s']),
-                                              ('stream', stream, ['--retain 1h', '--retain 2GiB', '--ack-timeout 5s'])):
+                                              ('stream', stream, of_stream)):
             self.declare('queues', arguments=arguments)
             for update in updates:
                 self.do(f'mailbox update @ {update}')
