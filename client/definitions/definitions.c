@@ -226,8 +226,18 @@ static bool is_of_one_host(json_t *root) {
     return true;
 }
 
-/* An export has no mark, but it writes keys that nobody needs to write: `users` even if there are none, and
- * each user's flags and lists. */
+static bool has_exchange_of_program(json_t *root) {
+    json_t *exchange;
+    const char *name;
+    json_object_foreach(json_object_get(root, "exchanges"), name, exchange) {
+        if (json_object_get(exchange, "by-program"))
+            return true;
+    }
+    return false;
+}
+
+/* An export has no mark, but it writes keys that nobody needs to write: `by-program`, `users` even if there
+ * are none, and each user's flags and lists. */
 static bool looks_exported(json_t *root) {
     static const char *const of_user[] = {"admin", "observe", "rules", "keys", NULL};
     json_t *users = json_object_get(root, "users"), *user;
@@ -235,6 +245,8 @@ static bool looks_exported(json_t *root) {
     if (!json_is_object(json_object_get(root, "mailboxes")) ||
         !json_is_object(json_object_get(root, "exchanges")))
         return false;
+    if (has_exchange_of_program(root))
+        return true;
     json_object_foreach(users, name, user) {
         for (const char *const *key = of_user; *key; key++)
             if (!json_object_get(user, *key))

@@ -37,6 +37,7 @@ consume log --from first --count 3
 NAMES = 'dead', 'jobs', 'held', 'paused', 'log'
 # Only the types of these fields are compared: times, addresses, and the sizes of structs.
 VARYING = {'oldest', 'next_due', 'holds_since', 'idle_since', 'head_message_timestamp', 'id', 'host', 'memory'}
+CHANGED = {'/api/queues.2.messages = 1'}  # 0.8.0 counts the scheduled message of `jobs` there
 
 
 def leaves(value, path):
@@ -78,7 +79,7 @@ class SameStatus(harness.Case):
 
         def are_equal():
             nonlocal missing
-            missing = status(old, release.mailroom) - status(new, harness.MAILROOM)
+            missing = status(old, release.mailroom) - status(new, harness.MAILROOM) - CHANGED
             return not missing
         try:
             harness.until(are_equal)
