@@ -40,6 +40,14 @@ class Requests(harness.Case):
     def stored(self):
         return self.cluster.cli('definitions export').stdout
 
+    def first_login(self, user):
+        """A key replaces the user's imported hash only after the reply. That must not happen amid a comparison."""
+        def keys():
+            return self.cluster.json('definitions export')['users'][user.name]['keys']
+        imported = keys()
+        self.get('whoami', user)
+        harness.until(lambda: keys() != imported, 'the key of the password')
+
 
 class Provisioning(Requests):
     shared = dict(count=3, tls=True, config={'failure': {'timeout': '5s'}})
@@ -67,6 +75,7 @@ class Provisioning(Requests):
 
     def test_refusals_change_nothing(self):
         self.expect(201, 'PUT', 'users/@', dict(password_hash=hashed('p'), tags='policymaker,monitoring'))
+        self.first_login(self.login())
         self.expect(201, 'PUT', 'permissions/@/@', ALL)
         policy = dict(pattern='^none', definition={'max-length': 1, 'consumer-disconnected-timeout': 9})
         for vhost in '@', '%2F':
