@@ -61,18 +61,20 @@ const struct copy_facts *copies_better(const struct copies *all, const struct co
     return NULL;
 }
 
-static bool may_read(const struct copy_facts *copy, uint64_t index) {
+static bool may_read(const struct copy_facts *copy, uint64_t index, uint64_t epoch) {
     if (copy->answer != COPY_KNOWN)
         return copy->answer != COPY_DOWN;
     if (index > copy->last_index || index <= copy->lost_to)
+        return false;
+    if (copy->last_epoch && copy->last_epoch < epoch) /* its entry at that index is of a replaced leader */
         return false;
     size_t at = LOWER_BOUND(i, 0, copy->first_holes_count, copy->first_holes[i] < index);
     return at == copy->first_holes_count || copy->first_holes[at] != index;
 }
 
-const struct copy_facts *copies_supplier(const struct copies *all, uint64_t index) {
+const struct copy_facts *copies_supplier(const struct copies *all, uint64_t index, uint64_t epoch) {
     for (size_t i = 0; i < all->count; i++)
-        if (may_read(&all->items[i], index))
+        if (may_read(&all->items[i], index, epoch))
             return &all->items[i];
     return NULL;
 }

@@ -21,7 +21,7 @@ struct copy_facts {
     enum copy_answer answer;
     bool damaged, idle, holes_last, stands; /* idle: it is known not to lead */
     uint64_t last_epoch, last_index, lost_to, holes;
-    uint64_t *first_holes;
+    uint64_t *first_holes, *hole_epochs;
     size_t first_holes_count;
 };
 
@@ -38,7 +38,8 @@ uint64_t copies_lacks(const struct copies *all, const struct copy_facts *copy);
 const struct copy_facts *copies_best(const struct copies *all);
 /* A running replica that has more than this copy, or may have; NULL: none. */
 const struct copy_facts *copies_better(const struct copies *all, const struct copy_facts *copy);
-/* A running copy that may be able to read this entry; NULL: none. */
-const struct copy_facts *copies_supplier(const struct copies *all, uint64_t index);
+/* A running copy that may be able to read this entry; NULL: none. epoch: the entry's, or 0 if that is lost.
+ */
+const struct copy_facts *copies_supplier(const struct copies *all, uint64_t index, uint64_t epoch);
 
 #endif

@@ -45,7 +45,7 @@ Test(best_copy, a_silent_replica_may_have_everything) {
     struct copy_facts items[] = {LOG(3, 90), {.answer = COPY_SILENT}};
     struct copies all = pair_of(items);
     cr_expect_eq(copies_better(&all, &items[0]), &items[1]);
-    cr_expect_eq(copies_supplier(&all, 91), &items[1]);
+    cr_expect_eq(copies_supplier(&all, 91, 3), &items[1]);
 }
 
 Test(best_copy, a_learner_supplies_all_but_its_own_holes) {
@@ -54,9 +54,18 @@ Test(best_copy, a_learner_supplies_all_but_its_own_holes) {
                                  LOG(3, 80, .first_holes = holes, .first_holes_count = 1)};
     struct copies all = pair_of(items);
     all.replicas = 1;
-    cr_expect_null(copies_supplier(&all, 5));
-    cr_expect_eq(copies_supplier(&all, 7), &items[1]);
-    cr_expect_null(copies_supplier(&all, 85));
+    cr_expect_null(copies_supplier(&all, 5, 3));
+    cr_expect_eq(copies_supplier(&all, 7, 3), &items[1]);
+    cr_expect_null(copies_supplier(&all, 85, 3));
     items[1].answer = COPY_DOWN;
-    cr_expect_null(copies_supplier(&all, 7));
+    cr_expect_null(copies_supplier(&all, 7, 3));
+}
+
+Test(best_copy, an_entry_of_a_replaced_leader_fills_no_hole) {
+    uint64_t hole = 80;
+    struct copy_facts items[] = {LOG(3, 90, .first_holes = &hole, .first_holes_count = 1), LOG(2, 80)};
+    struct copies all = pair_of(items);
+    cr_expect_null(copies_supplier(&all, hole, 3));
+    cr_expect_eq(copies_supplier(&all, hole, 2), &items[1]);
+    cr_expect_eq(copies_supplier(&all, hole, 0), &items[1]);
 }

@@ -67,8 +67,10 @@ static void begin(struct controller *c, struct recovery_order *r, const struct m
 void comparison_end(struct recovery_order *r) {
     for (size_t i = 0; r->comparison && i < r->comparison->count; i++) {
         struct copies *copies = &r->comparison->partitions[i].copies;
-        for (size_t k = 0; k < copies->count; k++)
+        for (size_t k = 0; k < copies->count; k++) {
             free(copies->items[k].first_holes);
+            free(copies->items[k].hole_epochs);
+        }
         free(copies->items);
     }
     free(r->comparison);
@@ -119,8 +121,12 @@ static void note_log(struct compared_partition *p, struct copy_facts *copy, cons
     copy->holes_last = health->holes_last;
     copy->stands = health->stands;
     copy->first_holes = xcalloc(health->n_first_holes + 1, sizeof *copy->first_holes);
-    for (size_t i = 0; i < health->n_first_holes; i++)
-        copy->first_holes[copy->first_holes_count++] = health->first_holes[i];
+    copy->hole_epochs = xcalloc(health->n_first_holes + 1, sizeof *copy->hole_epochs);
+    copy->first_holes_count = health->n_first_holes;
+    for (size_t i = 0; i < health->n_first_holes; i++) {
+        copy->first_holes[i] = health->first_holes[i];
+        copy->hole_epochs[i] = i < health->n_hole_epochs ? health->hole_epochs[i] : 0;
+    }
     const Mr__Unreadable *u = health->unreadable;
     if (u && copy->member == p->copies.record.leader)
         p->unreadable = *NEW(unreadable, .messages = u->messages, .first_offset = u->first_offset,

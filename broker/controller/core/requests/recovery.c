@@ -117,7 +117,8 @@ static void give_up(struct controller *c, const struct compared_partition *p, ui
     uint64_t *lost = xcalloc(leader->first_holes_count + 1, sizeof *lost);
     size_t count = 0;
     for (size_t i = 0; i < leader->first_holes_count; i++) {
-        const struct copy_facts *has = copies_supplier(&p->copies, leader->first_holes[i]);
+        const struct copy_facts *has =
+            copies_supplier(&p->copies, leader->first_holes[i], leader->hole_epochs[i]);
         if (has)
             supplier = has;
         else
@@ -139,7 +140,7 @@ static void give_up(struct controller *c, const struct compared_partition *p, ui
 /* Once it is the only replica, a copy can ask nobody for its holes. */
 static bool is_being_repaired(const struct copies *all, const struct copy_facts *copy) {
     for (size_t i = 0; i < copy->first_holes_count && !copy->holes_last; i++)
-        if (copies_supplier(all, copy->first_holes[i]))
+        if (copies_supplier(all, copy->first_holes[i], copy->hole_epochs[i]))
             return true;
     return false;
 }

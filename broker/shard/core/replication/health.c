@@ -147,13 +147,19 @@ void health_send_inventory(struct shard_link *l, const Mr__InventoryAsk *m) {
         describe(l->shard, m->partitions[i], &d);
         size_t count = m->lists_holes ? MIN(d.health.holes, (size_t)LISTED_HOLES_MAX) : 0;
         uint64_t *holes = xcalloc(count + 1, sizeof *holes);
-        for (size_t k = 0; k < count; k++)
+        uint64_t *epochs = xcalloc(count + 1, sizeof *epochs);
+        for (size_t k = 0; k < count; k++) {
+            struct journal_location at;
             holes[k] = journal_hole_from(l->shard->journal, log->partition, k ? holes[k - 1] + 1 : 1);
+            epochs[k] = journal_describe(l->shard->journal, log->partition, holes[k], &at) ? at.epoch : 0;
+        }
         d.health.first_holes = holes;
-        d.health.n_first_holes = count;
+        d.health.hole_epochs = epochs;
+        d.health.n_first_holes = d.health.n_hole_epochs = count;
         SEND(shard_out(l), inventory, .request = m->request, .logs = &log, .n_logs = 1,
              .last = i + 1 == m->n_partitions);
         free(holes);
+        free(epochs);
     }
 }
 
