@@ -230,25 +230,34 @@ bool folder_checksum(struct folder *f, const char *name, uint32_t *crc) {
     return good;
 }
 
-static void entry_sync(struct folder *f, const char *name) {
-    char path[PATH_MAX];
-    int fd = open(folder_path(f, name, path), O_RDONLY | O_CLOEXEC);
-    if (fd < 0 || (fsync(fd) != 0 && errno != EINVAL))
-        fail_at(f, path, errno);
-    if (fd >= 0)
-        close(fd);
+/* Only a hint: fsync reports the errors. */
+static int start_writing(int fd) {
+    sync_file_range(fd, 0, 0, SYNC_FILE_RANGE_WRITE);
+    return 0;
 }
 
-/* syncfs writes all files with a few flushes of the disk. Only fsync reports each file's errors, and reaches
- * the server behind FUSE. The entries "." and ".." have the names of the files, and of their folder. */
+/* The entries "." and ".." have the names of the files, and of their folder. */
+static void entries_sync(struct folder *f, DIR *dir, int (*sync_file)(int fd)) {
+    char path[PATH_MAX];
+    rewinddir(dir);
+    for (const struct dirent *e; !f->error.code && (e = readdir(dir));) {
+        int fd = open(folder_path(f, e->d_name, path), O_RDONLY | O_CLOEXEC);
+        if (fd < 0 || (sync_file(fd) != 0 && errno != EINVAL))
+            fail_at(f, path, errno);
+        if (fd >= 0)
+            close(fd);
+    }
+}
+
+/* All files start to be written before the first is awaited, so they share a few commits of the file system.
+ * syncfs would also wait for the data of other programs. */
 static bool data_sync(struct folder *f) {
     char path[PATH_MAX];
     DIR *dir = opendir(folder_path(f, "", path));
     if (!dir)
         return fail_at(f, path, errno);
-    syncfs(dirfd(dir));
-    for (const struct dirent *e; !f->error.code && (e = readdir(dir));)
-        entry_sync(f, e->d_name);
+    entries_sync(f, dir, start_writing);
+    entries_sync(f, dir, fsync);
     closedir(dir);
     return !f->error.code;
 }
