@@ -56,7 +56,9 @@ bool apply_guard(struct apply *a, const json_t *entry, struct mistake mistake) {
     if (refuses)
         document_error(a->document, entry, "%s", mistake.text);
     else
-        apply_warn(a, "%s: %s%s", a->document->place, mistake.refuses ? "applied as exported, but " : "",
+        apply_warn(a, "%s: %s%s", a->document->place,
+                   mistake.refuses ? "applied because the file is an export, which is otherwise refused: "
+                                   : "",
                    mistake.text);
     return !refuses;
 }
@@ -230,7 +232,7 @@ static bool has_exchange_of_program(json_t *root) {
     json_t *exchange;
     const char *name;
     json_object_foreach(json_object_get(root, "exchanges"), name, exchange) {
-        if (json_object_get(exchange, "by-program"))
+        if (json_is_true(json_object_get(exchange, "by-program")))
             return true;
     }
     return false;

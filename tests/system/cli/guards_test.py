@@ -278,11 +278,25 @@ TABLE = {
         'from 20260131 is an offset', ['mailbox update @ --retain 1h'],
         cli=trials.cli('subscription rewind @ default --from 20260131'), c=lambda c, name: c.rewind(name, 20260131),
         api=api('mailboxes/@/rewind', **{'from': '20260131'})),
+    'incomplete replay': warning(
+        'the replay is incomplete', ['publish @ a b', 'mailbox purge @'], **subscribe('audit', FROM_OFFSET, 0),
+        file=trials.apply(mailboxes={'@': {'subscriptions': {'audit': {'from': 0}}}})),
     'replay by a repeat': warning('nothing is replayed', **subscribe('default', FROM_FIRST, 0)),
     'subscription with messages': warning(
         'this removes 1 unsettled message', ['publish @ job'], cli=trials.cli('subscription delete @ default'),
         c=lambda c, name: c.call('mr_subscription_delete', name, b'default'),
         api=api('mailboxes/@/delete', subscription='default')),
+
+    'redrive that drops': refusal(
+        'could drop its oldest message', ['publish @ a', f'mailbox create @.full {as_options(SHORT)}', 'publish @.full b'],
+        cli=trials.cli('mailbox redrive @ --to @.full --timeout 2s'), api=api('mailboxes/@/redrive', to='@.full'),
+        c=lambda c, name: c.call('mr_mailbox_redrive', name, name + b'.full', c_uint64(0), then=[None])),
+    'needless recovery': refusal(
+        'recover would only lose data', cli=trials.cli('mailbox recover @ --from n1 --accept-loss'),
+        c=lambda c, name: c.call('mr_mailbox_recover', name, b'n1')),
+    'removal of the last node': refusal(
+        'no other node could take over', cli=trials.cli('node remove n1'),
+        c=lambda c, _: c.call('mr_node_remove', b'n1', then=[None])),
 
     'time in seconds': refusal('the time of delivery is in 1970', amqp_091=publish_091, amqp_10=publish_10, **publish(
         '--at 1970-01-22T00:00Z', {'due': '1970-01-22T00:00:00Z'}, at_us=IN_SECONDS)),
