@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <pthread.h>
 #include <sodium.h>
 #include <stdarg.h>
 #include <stdlib.h>
@@ -20,7 +21,7 @@
 #define DATA_PREFIX  "data-"    /* then the id */
 #define ASIDE_PREFIX "earlier-" /* the same */
 
-enum { ID_TEXT_BYTES = 2 * MR_BACKUP_ID_BYTES + 1, READ_BYTES = 65536 };
+enum { ID_TEXT_BYTES = 2 * MR_BACKUP_ID_BYTES + 1, READ_BYTES = 65536, SYNC_THREADS = 31 };
 enum { INDEX_BYTES_MAX = 64 << 20, INDEX_VALUES_MAX = 1250000 /* both suffice for 200,000 mailboxes */ };
 
 bool folder_fail(struct folder *f, int code, const char *format, ...) {
@@ -230,35 +231,55 @@ bool folder_checksum(struct folder *f, const char *name, uint32_t *crc) {
     return good;
 }
 
-/* Only a hint: fsync reports the errors. */
-static int start_writing(int fd) {
-    sync_file_range(fd, 0, 0, SYNC_FILE_RANGE_WRITE);
-    return 0;
-}
+struct syncing {
+    struct folder *folder;
+    DIR *dir;
+    pthread_mutex_t lock; /* guards all */
+    bool lacks_files;     /* the threads together had too many open files */
+    bool is_repeated;     /* for that reason, by one thread */
+};
 
-/* The entries "." and ".." have the names of the files, and of their folder. */
-static void entries_sync(struct folder *f, DIR *dir, int (*sync_file)(int fd)) {
+static void *sync_entries(void *syncing) {
+    struct syncing *s = syncing;
     char path[PATH_MAX];
-    rewinddir(dir);
-    for (const struct dirent *e; !f->error.code && (e = readdir(dir));) {
-        int fd = open(folder_path(f, e->d_name, path), O_RDONLY | O_CLOEXEC);
-        if (fd < 0 || (sync_file(fd) != 0 && errno != EINVAL))
-            fail_at(f, path, errno);
+    pthread_mutex_lock(&s->lock);
+    for (const struct dirent *e; !s->folder->error.code && (e = readdir(s->dir));) {
+        folder_path(s->folder, e->d_name, path);
+        pthread_mutex_unlock(&s->lock);
+        int fd = open(path, O_RDONLY | O_CLOEXEC);
+        int error = fd < 0 || (fsync(fd) != 0 && errno != EINVAL) ? errno : 0;
         if (fd >= 0)
             close(fd);
+        pthread_mutex_lock(&s->lock);
+        if ((error == EMFILE || error == ENFILE) && !s->is_repeated)
+            s->lacks_files = true;
+        else if (error)
+            fail_at(s->folder, path, error);
     }
+    pthread_mutex_unlock(&s->lock);
+    return NULL;
 }
 
-/* All files start to be written before the first is awaited, so they share a few commits of the file system.
- * syncfs would also wait for the data of other programs. */
+/* Its entries "." and ".." are synced too: they have the names of the files, and of their folder. Several
+ * threads sync at once, so that their files share the disk's flushes. */
 static bool data_sync(struct folder *f) {
     char path[PATH_MAX];
-    DIR *dir = opendir(folder_path(f, "", path));
-    if (!dir)
+    pthread_t threads[SYNC_THREADS];
+    size_t count = 0;
+    struct syncing s = {f, opendir(folder_path(f, "", path)), PTHREAD_MUTEX_INITIALIZER};
+    if (!s.dir)
         return fail_at(f, path, errno);
-    entries_sync(f, dir, start_writing);
-    entries_sync(f, dir, fsync);
-    closedir(dir);
+    while (count < SYNC_THREADS && pthread_create(&threads[count], NULL, sync_entries, &s) == 0)
+        count++;
+    sync_entries(&s);
+    for (size_t i = 0; i < count; i++)
+        pthread_join(threads[i], NULL);
+    if (s.lacks_files) {
+        s.is_repeated = true;
+        rewinddir(s.dir);
+        sync_entries(&s);
+    }
+    closedir(s.dir);
     return !f->error.code;
 }
 
