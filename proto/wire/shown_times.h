@@ -25,6 +25,7 @@ static inline void shown_subscriptions_move(Mr__SubscriptionShow *const *list, s
         shown_time_move(&list[i]->oldest, theirs, own);
         shown_time_move(&list[i]->delayed_until, theirs, own);
         shown_time_move(&list[i]->expires, theirs, own);
+        shown_time_move(&list[i]->held_since, theirs, own);
         if (list[i]->stalled_key)
             shown_time_move(&list[i]->stalled_key->stalled_since, theirs, own);
         for (size_t k = 0; k < list[i]->n_longest_keys; k++)
