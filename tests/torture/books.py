@@ -21,6 +21,7 @@ BEFORE_US, AFTER_US = 1_000_000, 4_000_000  # a fault explains events so long be
 LEASE_US = 5_000_000 - 1_000_000  # the ack timeout, minus the time until the application gets a message
 FLUSH_US = 500_000  # after a delay has ended, until its last packets have reached the consumer
 NACK_DELAY_US = 300_000  # the longest that workload.c asks for
+FAILING_FROM = 3  # failures in a row
 WRITTEN_US = 3_000_000  # with `written`, a blackout may undo receipts of this time before it
 WORDS = {NACK: 'nack', RELEASE: 'release', REJECT: 'reject', FREED: 'freed', ACK: 'ack'}
 
@@ -74,10 +75,11 @@ class Faults:
 
 class Delivery:
     __slots__ = ('time', 'partition', 'offset', 'attempt', 'consumer', 'key', 'gateways', 'kind', 'until',
-                 'redelivered')
+                 'redelivered', 'row')
 
     def __init__(self, time, partition, offset, attempt, consumer, key, gateways):
         self.gateways, self.redelivered = gateways, False
+        self.row = []  # its consumer's last settlements in this partition, up to its own
         self.time, self.partition, self.offset, self.attempt = time, partition, offset, attempt
         self.consumer, self.key, self.kind, self.until = consumer, key, None, None
 
@@ -105,6 +107,7 @@ class Reader:
     def read(self, path):
         name = os.path.basename(path)
         mine, ended, last = {}, [], 0
+        rows = collections.defaultdict(list)  # by partition
         for words in lines_of(path):
             kind = words[0]
             if kind == 'D':
@@ -118,12 +121,14 @@ class Reader:
             elif kind == 'S':
                 d = mine[(words[1], words[2], words[4])]
                 d.kind, d.until = int(words[3]), int(words[5])
+                d.row = rows[d.partition] = rows[d.partition][1 - FAILING_FROM:] + [d]
             elif kind == 'A':
                 self.answered(words)
             elif kind == 'B':
                 self.error(f'{name}: bytes that were never published: {" ".join(words[1:])}')
             elif kind == 'X':
                 ended.append(int(words[2]))
+                rows.clear()
             elif kind == 'K':
                 ended.append(int(words[1]))
             elif kind == 'H':
@@ -142,7 +147,7 @@ class Reader:
         if kind == ACK:
             self.done[key].append(answer)
         elif kind == REJECT:
-            self.rejected[key] = answer
+            self.rejected[key] = max(answer, self.rejected.get(key, answer))
 
     def check(self):
         for got in self.deliveries.values():
@@ -211,10 +216,25 @@ class Reader:
             elif after:
                 self.error(f'{key} was delivered again after its ack was confirmed at {min(times)}: {after[0]}')
 
+    def may_be_outlier(self, d: Delivery) -> bool:
+        """The reject of a consumer that fails everything returns the message. A new consumer may begin as failing.
+
+        An ack ends a row of failures, unless the ack came too late or a fault kept it from the leader."""
+        return all(one.kind != ACK or self.books.faults.between(one.time, d.until) or
+                   self.books.faults.lease_ended(self.books.mailbox, one, one.until) for one in d.row)
+
+    def was_spared(self, key: tuple[int, int]) -> bool:
+        """The message came again after its last confirmed reject, and an outlier may have sent that reject."""
+        delivered = self.rejected[key][1]
+        got = self.deliveries[key]
+        return got[-1].time > delivered and any(d.time == delivered and self.may_be_outlier(d) for d in got)
+
     def why(self, a, b):
         """The reason for delivery b after delivery a, or None."""
         if a.kind in (NACK, RELEASE, FREED) and a.until <= b.time:
             return WORDS[a.kind]
+        if a.kind == REJECT and a.until <= b.time and self.may_be_outlier(a):
+            return 'reject of an outlier'
         if self.books.faults.lease_ended(self.books.mailbox, a, b.time):
             return 'timeout'
         if a.kind is None and a.until is not None and a.until <= b.time:
@@ -397,7 +417,8 @@ class Books:
         letters = self.letters.deliveries
         for reader in self.readers.values():
             for key in set(reader.rejected) - set(letters):
-                self.error(f'{key} was rejected, and is not among the dead letters')
+                if not reader.was_spared(key):
+                    self.error(f'{key} was rejected, and is not among the dead letters')
             for key in set(reader.done) & set(letters):
                 self.error(f'{key} was acked, and is among the dead letters: {letters[key][0]}')
         for key, got in letters.items():
