@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A worker with one thread that logs as program.c does. It reconnects by itself, and closes at SIGTERM.
+"""A worker with one thread that logs and breaks as program.c does. It reconnects by itself, and closes at SIGTERM.
 
 usage: amqp_worker.py pika|proton MAILBOX PREFETCH HOST:PORT...
 """
@@ -14,10 +14,19 @@ import time
 
 PULSE_S = 0.05
 PATIENCE_S = 60
+CRASHED = 3  # exit code
 
 
 def say(*words):
     os.write(sys.stdout.fileno(), f'{time.monotonic():.6f} {" ".join(map(str, words))}\n'.encode())
+
+
+def break_down(crashes):
+    say('doomed')
+    say('gone')
+    if crashes:
+        os._exit(CRASHED)
+    threading.Event().wait()
 
 
 class Pika:
@@ -92,9 +101,13 @@ class Worker:
         self.runs_of[job] += 1
         if self.runs_of[job] > int(times):
             ms, action = 0, 'ack'
+        if 'BROKEN' in os.environ:
+            ms, action = 0, os.environ['BROKEN']
         run = next(self.runs)
         say('begin', run, job, f'{asked:.6f}', int(redelivered))
         time.sleep(int(ms) / 1000)
+        if action in ('crash', 'hang'):
+            break_down(action == 'crash')
         say('end', run, action)
         return action
 

@@ -10,7 +10,7 @@ SHORT_TIMEOUT_S, LONG_TIMEOUT_S, DEFAULT_TIMEOUT_S = 2, 30, 1800
 WORK_S = 6  # what the jobs of a mailbox take, without failures
 MOST_JOBS = 600
 QUICK_JOBS = 1500  # before a slowdown; they let the default credit grow
-ALWAYS = 1000
+ALWAYS = 10**6
 DEFAULT_BACKOFF_S = 0.1
 NACK_DELAY_S = 0.3  # of the action "postpone", as in program.c
 AMQP_STYLES = ('pika', 'proton')
@@ -20,9 +20,13 @@ class Job(NamedTuple):
     """The first `times` runs in each worker take `ms`, and end with `action`. Further runs ack at once."""
     key: str
     ms: int = 0
-    action: str = 'ack'  # or nack, postpone, release, reject
+    action: str = 'ack'  # or nack, postpone, release, reject, crash
     times: int = ALWAYS
     delay_ms: int = 0
+
+    @property
+    def is_good(self):
+        return self.action == 'ack'
 
 
 class Failure(NamedTuple):
@@ -49,6 +53,8 @@ class Plan:
     credit: int = 0
     workers: int = 1
     pace: str = 'backlog'  # or steady, slowdown
+    is_troubled: bool = False  # drawn by troubles.py
+    broken_workers: list[str] = field(default_factory=list)  # further ones, which nack, reject, crash or hang
     failures: list[Failure] = field(default_factory=list)
     jobs: list[Job] = field(default_factory=list, repr=False)
 
@@ -59,6 +65,11 @@ class Plan:
     @property
     def dispatches_in_order(self):
         return self.dispatch in ('key', 'exclusive')
+
+    def is_endless(self, job):
+        """No worker finishes this job, and the mailbox never gives it up."""
+        is_given_up = self.max_deliveries and job.action != 'release'
+        return job.times == ALWAYS and job.action in ('nack', 'release', 'crash') and not is_given_up
 
 
 class Seed(NamedTuple):

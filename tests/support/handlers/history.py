@@ -5,7 +5,8 @@
     worker      begin RUN JOB ASKED REDELIVERED, and in C also ATTEMPT LEASE_MS PARTITION/OFFSET
                 end RUN ACTION, before it settles; in C, settled RUN done|already|late|unknown
                 disconnected; closed; pulse, 20 times a second while the program runs
-                from the test: cut; deploy; doomed and gone, around a kill or a freeze for good
+                doomed and gone, around a crash, a hang, a kill or a freeze for good
+                from the test: cut; deploy; broken nack|reject|crash|hang
     watcher     dead JOB REASON; pulse EPOCHS, 20 times a second while the mailbox's leaders answer
                 from the test: paused; resuming
     all         error TEXT
@@ -38,7 +39,10 @@ class Worker:
     number: int
     losses: list[Span] = field(default_factory=list)  # of the connection: from the cause until the worker knew
     standstills: list[Span] = field(default_factory=list)
+    opened_at: float = NEVER
     deployed_at: float = NEVER
+    doomed_at: float = NEVER
+    broken: str = ''
     has_closed: bool = False
     runs: list['Run'] = field(default_factory=list)
 
@@ -95,6 +99,9 @@ class History:
         self.runs = []  # by their beginnings, as in runs_of
         self.pauses, self.standstills, self.leader_changes = [], [], []
 
+    def partition_of(self, job):
+        return next((receipt.partition for receipt in self.receipts.get(job, [])), None)
+
 
 def lines_of(log):
     """A killed program may leave half a line."""
@@ -136,10 +143,19 @@ def read_worker(number, lines, node_failed_at):
             worker.has_closed = True
         elif word == 'deploy':
             worker.deployed_at = time
+        elif word == 'open':
+            worker.opened_at = min(worker.opened_at, time)
+        elif word == 'doomed':
+            worker.doomed_at = min(worker.doomed_at, time)
+        elif word == 'broken':
+            worker.broken = rest[0]
         elif word == 'gone':
             for run in runs.values():
                 run.end = min(run.end, time)
     worker.runs = list(runs.values())
+    for run in worker.runs:  # another thread may log a beginning while the process exits
+        if run.end == NEVER and run.begin > worker.doomed_at:
+            run.end = run.begin
     return worker
 
 

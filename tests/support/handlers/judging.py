@@ -24,6 +24,11 @@
     a reader gets each message once and in order                reader_in_order
     publishes and closes succeed, and all jobs end              no_errors
 
+Beside bad jobs and broken workers, which troubles.py draws, also:
+
+    a good job finishes promptly while a healthy worker exists  good_jobs_finish_in_time
+    only a broken worker's first failures cost good jobs        good_jobs_are_not_given_up
+
 Not judged:
 
     acks are sent within 5 ms           no busy machine keeps that time; acks that cost a lease by waiting are found
@@ -42,8 +47,10 @@ from collections import Counter, defaultdict
 from itertools import combinations, pairwise
 
 from .drawing import DEFAULT_BACKOFF_S, NACK_DELAY_S
-from .excuses import first_risk_to_attempts, is_last_copy, is_retry, lost_contact, may_lose_lease, meet
+from .excuses import (FAILING_FROM, LEAVERS_FOR_DISTRUST, ends_job, first_risk_to_attempts, is_last_copy, is_retry,
+                      lost_contact, may_be_outlier, may_lose_lease, meet, times_without_healthy_worker, uses_attempt)
 from .history import NEVER
+from .troubles import time_limit_s
 
 SHOWN = 3  # pieces of evidence for each rule
 TURN_S = 0.05  # a leader counts a delay from the start of the turn that reads the request
@@ -66,7 +73,8 @@ def at_least_once(history):
                    'max-deliveries': plan.max_deliveries and (used_up or risk < history.died_at.get(job, 0))}
         if job in history.dead and not reasons.get(history.dead[job]):
             yield f'job {job} is a dead letter: {history.dead[job]}', *runs
-        elif job not in history.dead and not any(run.action == 'ack' for run in runs):
+        has_ended = job in history.dead or any(run.action == 'ack' for run in runs)
+        if not has_ended and not plan.is_endless(plan.jobs[job]):
             yield f'job {job} is lost', *runs
 
 
@@ -104,7 +112,7 @@ def by_key(history):
 
 
 def by_partition(history):
-    return grouped(history, lambda job: tuple(receipt.partition for receipt in history.receipts.get(job, [])[:1]))
+    return grouped(history, history.partition_of)
 
 
 def overtaken(groups, is_excused):
@@ -189,7 +197,7 @@ def repetitions(history):
 def one_worker_at_a_time(history):
     """Nor does a job run again after its ack."""
     for first, second in repetitions(history):
-        is_wrong = first.is_final or second.begin < first.end
+        is_wrong = ends_job(history, first) or second.begin < first.end
         if is_wrong and not any(may_lose_lease(history, run, second.begin) for run in (first, second)):
             yield first, second
 
@@ -198,7 +206,7 @@ def confirmed_ack_is_final(history):
     for runs in history.runs_of.values():
         for first, second in combinations(runs, 2):
             is_confirmed = first.is_final and first.result == 'done'
-            if is_confirmed and second.attempt > first.attempt:
+            if is_confirmed and second.attempt > first.attempt and not may_be_outlier(history, first):
                 yield first, second
 
 
@@ -229,9 +237,10 @@ def close_confirms(history):
 def attempts_count_failures(history):
     most, risk = history.plan.max_deliveries, first_risk_to_attempts(history)
     for runs in history.runs_of.values():
+        charged = [run for run in runs[:-1] if uses_attempt(history, run)]
         for place, run in enumerate(runs):
             failed = [other for other in runs[:place] if other.has_failed]
-            counted = sum(not may_lose_lease(history, other, run.begin) for other in failed)
+            counted = sum(not may_lose_lease(history, other, run.begin) for other in failed if other in charged)
             is_current = not may_lose_lease(history, run, run.begin)
             too_high = run.begin < risk and run.attempt > len(failed) + 1
             too_low = is_current and 0 < run.attempt <= counted
@@ -250,10 +259,12 @@ def repetition_is_flagged(history):
 
 def backoff_s(history, run):
     """The shortest wait after this run, if the run fails."""
+    if not uses_attempt(history, run):
+        return 0
     if history.plan.backoff_ms:
         return history.plan.backoff_ms / 1000
-    earlier = [other for other in history.runs_of[run.job] if other.has_failed and other.result == 'done']
-    fails_again = any(other.answered < run.begin for other in earlier)
+    earlier = [other for other in history.runs_of[run.job] if other.answered < run.begin and other.result == 'done']
+    fails_again = any(uses_attempt(history, other) for other in earlier)
     return DEFAULT_BACKOFF_S if fails_again else 0
 
 
@@ -302,17 +313,52 @@ def pause_stops_jobs(history):
                 yield f'paused from {pause.start:.3f} to {pause.end:.3f}', run
 
 
+# ---- bad jobs and broken workers ----
+
+def good_jobs(history):
+    return [job for job in history.receipts if history.plan.jobs[job].is_good]
+
+
+def good_jobs_finish_in_time(history):
+    """The clock stops while the cluster stands still."""
+    limit_s = time_limit_s(history.plan)
+    for job in good_jobs(history):
+        stored, runs = history.receipts[job][0].time, history.runs_of[job]
+        finished = min((run.end for run in runs if run.action == 'ack'), default=history.died_at.get(job, NEVER))
+        stood_s = sum(span.end - span.start for span in history.standstills if span.meets(stored, finished))
+        if finished - stored - stood_s > limit_s:
+            yield f'job {job} took {finished - stored:.1f} s; the limit is {limit_s:.1f} s', *runs[-SHOWN:]
+
+
+def good_jobs_are_not_given_up(history):
+    """Each partition must first see a worker reject a few jobs, or a few workers crash."""
+    broken, unstaffed = history.plan.broken_workers, times_without_healthy_worker(history)
+    allowed = {'rejected': FAILING_FROM * broken.count('reject'),
+               'max-deliveries': LEAVERS_FOR_DISTRUST * broken.count('crash')}
+    given_up = defaultdict(list)
+    for job in history.dead.keys() & good_jobs(history):
+        last_seen = max((run.begin for run in history.runs_of[job]), default=history.died_at[job])
+        if not meet(unstaffed, last_seen, history.died_at[job]):
+            given_up[history.partition_of(job), history.dead[job]].append(job)
+    for (partition, reason), jobs in given_up.items():
+        if len(jobs) > allowed.get(reason, 0):
+            yield f'partition {partition}, {reason}: jobs {sorted(jobs)}', *history.runs_of[max(jobs)]
+
+
 STORING_RULES = [no_errors, stored_once, stored_in_order]
 READER_RULES = [*STORING_RULES, reader_in_order]
 WORKER_RULES = [*STORING_RULES, at_least_once, keys_in_order, dispatched_in_order, lone_consumer_in_order,
                 one_worker_at_a_time, confirmed_ack_is_final, job_keeps_its_lease, lease_is_lower_bound, close_confirms,
                 attempts_count_failures, repetition_is_flagged, retry_waits, not_before_its_time, expiry_reaches_worker,
                 pause_stops_jobs, key_limit_holds, keys_take_turns]
+TROUBLE_RULES = [*WORKER_RULES, good_jobs_finish_in_time, good_jobs_are_not_given_up]
 
 
 def judge(history):
     """Returns the evidence against each broken rule, by the rule's name."""
     rules = READER_RULES if history.plan.style == 'reader' else WORKER_RULES
+    if history.plan.is_troubled:
+        rules = TROUBLE_RULES
     return {rule.__name__: evidence for rule in rules if (evidence := list(rule(history)))}
 
 

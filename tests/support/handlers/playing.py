@@ -2,7 +2,7 @@
 """Carries out the plans of a seed, side by side on three new nodes.
 
 A cut, a freeze and a pause last as long as drawn. A node that is killed or stopped, and a worker that is killed or
-frozen for good, stay so until the verdict.
+frozen for good, stay so until the verdict. A worker that crashes is started again.
 """
 
 import random
@@ -14,6 +14,7 @@ import harness
 from . import drawing, history, judging, programs
 
 SHORT_CUT_S, LONG_CUT_S = 0.2, 2.5  # the cluster keeps the messages of a lost consumer for a second
+RESTART_S = 1  # of a broken worker, after its crash
 FREEZE_S = PAUSE_S = drawing.SHORT_TIMEOUT_S * 1.5
 
 
@@ -56,15 +57,18 @@ class Play:
         self.cluster.cli(f'mailbox create {self.plan.name} {options_of(self.plan)}')
         self.watcher = programs.start_watcher(self.cluster, self.program, self.plan, f'{self.plan.name}-dead')
         self.watcher.await_open()
-        for _ in range(self.plan.workers):
-            self.add_worker()
+        kinds = [None] * self.plan.workers + self.plan.broken_workers
+        if self.plan.broken_workers:
+            self.chance.shuffle(kinds)
+        for broken in kinds:
+            self.add_worker(broken).await_open()
 
-    def add_worker(self):
+    def add_worker(self, broken=None):
         first_node = self.chance.randrange(len(self.cluster.nodes))
-        worker = programs.Worker(self.cluster, self.program, self.plan, len(self.workers), first_node)
+        worker = programs.Worker(self.cluster, self.program, self.plan, len(self.workers), first_node, broken)
         self.workers.append(worker)
         self.working.append(worker)
-        worker.await_open()
+        return worker
 
     def pause(self):
         self.cluster.cli(f'subscription pause {self.plan.name} default')
@@ -77,7 +81,7 @@ class Play:
         worker = self.chance.choice(self.working)
         endings = {'deploy': worker.deploy, 'kill': worker.kill, 'freeze for good': worker.freeze_for_good}
         if kind in endings:
-            self.add_worker()
+            self.add_worker().await_open()
             self.working.remove(worker)
             endings[kind]()
         elif kind == 'freeze':
@@ -109,17 +113,20 @@ class Play:
         watcher.close()
         self.letters_set_aside = ''.join(line for line in watcher.log().splitlines(True) if ' dead ' in line)
 
+    def await_last_job(self):
+        try:
+            harness.until(self.is_finished, 'the last job')
+        except harness.Failed:
+            explanation = self.cluster.cli('explain', self.plan.name, check=False).stdout
+            self.watcher.note('error the jobs do not end: ' + ' '.join(explanation.split()))
+
     def perform(self, began):
         self.publisher = programs.start_publisher(self.cluster, self.program, self.plan)
         for failure in self.plan.failures:
             sleep_until(began + failure.at_s)
             self.cause(failure.kind)
         self.publisher.await_end()
-        try:
-            harness.until(self.is_finished, 'the last job')
-        except harness.Failed:
-            explanation = self.cluster.cli('explain', self.plan.name, check=False).stdout
-            self.watcher.note('error the jobs do not end: ' + ' '.join(explanation.split()))
+        self.await_last_job()
         for program in *self.working, self.watcher:
             program.close()
         if self.plan.is_plain:
@@ -130,6 +137,30 @@ class Play:
                             [worker.log() for worker in self.workers], node_failed_at)
 
 
+class TroubledPlay(Play):
+    """Endless jobs stay in the mailbox, so the logs tell when the others have ended."""
+
+    def restart_crashed_workers(self):
+        for worker in [worker for worker in self.working if worker.has_crashed()]:
+            if not worker.broken or time.monotonic() > worker.started_at + RESTART_S:
+                self.working.remove(worker)
+                self.add_worker(worker.broken)
+
+    def is_finished(self):
+        self.restart_crashed_workers()
+        seen = self.history(None)
+        ended = {run.job for run in seen.runs if run.action == 'ack'} | seen.dead.keys()
+        return all(number in ended or self.plan.is_endless(job) for number, job in enumerate(self.plan.jobs))
+
+    def perform(self, began):
+        self.publisher = programs.start_publisher(self.cluster, self.program, self.plan)
+        self.await_last_job()
+        self.publisher.await_end()
+        self.watcher.close()
+        for worker in self.working:  # a close might meet a job that crashes or hangs
+            worker.kill()
+
+
 def fail_node(node, failure, began):
     """Returns when the failure began."""
     sleep_until(began + failure.at_s)
@@ -138,12 +169,12 @@ def fail_node(node, failure, began):
     return failed_at
 
 
-def play(seed):
+def play(seed, draw=drawing.draw):
     """Returns the history of each mailbox."""
-    drawn = drawing.draw(seed)
+    drawn = draw(seed)
     with harness.Cluster(3, without_detours) as cluster, ThreadPoolExecutor(len(drawn.plans)) as threads:
         program = programs.build(cluster.folder)
-        plays = [Play(cluster, program, plan, seed) for plan in drawn.plans]
+        plays = [(TroubledPlay if plan.is_troubled else Play)(cluster, program, plan, seed) for plan in drawn.plans]
         list(threads.map(Play.prepare, plays))
         began = time.monotonic()
         performances = [threads.submit(one.perform, began) for one in plays]
@@ -157,7 +188,7 @@ def how_to_repeat(seed):
     return f'to repeat it, and keep the logs: KEEP=1 tests/long/handlers/run --first {seed} --seeds 1\n'
 
 
-def report(seed, histories):
+def report(seed, histories, draw=drawing.draw):
     """Returns a text about the broken promises, which is empty if all were kept."""
     text = ''.join(map(judging.describe, histories))
-    return text and f'{text}failure of a node: {drawing.draw(seed).node_failure}\n{how_to_repeat(seed)}'
+    return text and f'{text}failure of a node: {draw(seed).node_failure}\n{how_to_repeat(seed)}'

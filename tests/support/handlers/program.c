@@ -2,6 +2,7 @@
 /*
  * Programs on the C library that log what they see. history.py explains the lines, and drawing.py the jobs.
  * Consumers and the watcher close at SIGTERM.
+ * With BROKEN=nack|reject|crash|hang, a worker does that to every job.
  *
  *   program publish MAILBOX PAUSE_US COPIES                     reads lines "KEY DELAY_MS ID MS ACTION TIMES"
  *   program callback|next|loop|reader MAILBOX THREADS CREDIT
@@ -22,6 +23,7 @@
 #include <unistd.h>
 
 enum {
+    CRASHED = 3, /* exit code */
     PATIENCE_MS = 60000,
     PULSE_MS = 50,
     POSTPONE_MS = 300,
@@ -40,7 +42,7 @@ struct job {
 static _Thread_local mr_error error;
 static mr_client *client;
 static mr_consumer *consumer;
-static const char *mailbox;
+static const char *mailbox, *broken;
 static struct pollfd stop_signal = {.events = POLLIN};
 static double opening_at;
 
@@ -147,12 +149,26 @@ static void on_settled(void *run, int result, const mr_error *failure) {
     SAY("settled %ld %s", unboxed(run), result < 0 ? "unknown" : words[result]);
 }
 
+/* The handler never returns. */
+static void break_down(bool crashes) {
+    SAY("doomed");
+    SAY("gone");
+    if (crashes)
+        _exit(CRASHED);
+    for (;;)
+        pause();
+}
+
 static void handle(void *ctx, mr_consumer *from, mr_message *message) {
     static atomic_long runs, runs_of[JOBS_MAX];
     static _Thread_local double free_at;
     struct job job = job_of(message);
     if (++runs_of[job.id] > job.times)
         job = (struct job){.id = job.id, .action = "ack"};
+    if (broken) {
+        job.ms = 0;
+        snprintf(job.action, sizeof job.action, "%s", broken);
+    }
     long run = ++runs;
     double began = now(); /* before the lease is read, so that their sum is not too late */
     printf("%.6f begin %ld %ld %.6f %d %u %" PRId64 " %u/%" PRIu64 "\n", began, run, job.id,
@@ -160,6 +176,9 @@ static void handle(void *ctx, mr_consumer *from, mr_message *message) {
            mr_message_lease_ms(message), mr_message_partition(message), mr_message_offset(message));
     if (job.ms)
         usleep(job.ms * 1000);
+    bool crashes = strcmp(job.action, "crash") == 0;
+    if (crashes || strcmp(job.action, "hang") == 0)
+        break_down(crashes);
     SAY("end %ld %s", run, job.action);
     int64_t delay_ms = strcmp(job.action, "postpone") == 0 ? POSTPONE_MS : 0;
     must(mr_settle_async(message, kind_of(job.action), delay_ms, on_settled, boxed(run), &error));
@@ -278,6 +297,7 @@ int main(int argc, char **argv) {
     stop_signal.fd = signalfd(-1, &stop, 0);
     setlinebuf(stdout);
     mailbox = argv[2];
+    broken = getenv("BROKEN");
     mr_client_options options = {.struct_size = sizeof options, .notice = on_notice};
     must(mr_client_open(&options, &client, &error));
     if (strcmp(argv[1], "publish") == 0)

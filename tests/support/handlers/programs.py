@@ -16,6 +16,7 @@ from earlier import NEW_LIBRARY, with_new_library
 from .drawing import WORK_S
 
 HERE = Path(__file__).parent
+CRASHED = 3  # the exit code of the action "crash"
 
 
 def build(folder):
@@ -124,7 +125,8 @@ def start_watcher(cluster, program, plan, dead_letters):
 
 
 class Worker(Program):
-    def __init__(self, cluster, program, plan, number, first_node):
+    def __init__(self, cluster, program, plan, number, first_node, broken=None):
+        self.broken, self.started_at = broken, time.monotonic()
         nodes = cluster.nodes[first_node:] + cluster.nodes[:first_node]
         ports = [node.amqp_port if plan.is_amqp else node.client_port for node in nodes]
         if any(failure.kind.endswith('cut') for failure in plan.failures):
@@ -134,9 +136,17 @@ class Worker(Program):
         addresses = [f'127.0.0.1:{port}' for port in ports]
         if plan.is_amqp:
             command = [sys.executable, HERE / 'amqp_worker.py', plan.style, plan.name, plan.credit, *addresses]
+        elif broken == 'hang':  # the library's threads would renew the lease for ever
+            command = [*program, 'next', plan.name, 0, plan.credit]
         else:
             command = [*program, plan.style, plan.name, plan.threads, plan.credit]
-        super().__init__(cluster, f'{plan.name}-worker{number}', command, env={'MAILROOM_SERVER': ','.join(addresses)})
+        super().__init__(cluster, f'{plan.name}-worker{number}', command,
+                         env={'MAILROOM_SERVER': ','.join(addresses), 'BROKEN': broken})
+        if broken:
+            self.note(f'broken {broken}')
+
+    def has_crashed(self):
+        return self.process.poll() == CRASHED
 
     def cut(self, seconds):
         self.note('cut')

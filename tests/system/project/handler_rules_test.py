@@ -2,7 +2,7 @@
 """Each rule of support/handlers/judging.py finds a planted fault, and each excuse covers only its own case."""
 
 import harness
-from handlers import drawing, history, judging
+from handlers import drawing, history, judging, troubles
 from handlers.drawing import Job, Plan
 
 JOBS = 3
@@ -28,6 +28,7 @@ def pulses(first, last, words=''):
 
 FIRST, REST = run(0, 2), run(1, 8) + run(2, 9)
 LOSS = '2.002 cut\n2.005 disconnected\n'  # during a run that begins at 2
+OPEN = '0.5 open\n'
 
 
 class Rules(harness.Case):
@@ -161,8 +162,64 @@ class Rules(harness.Case):
         self.expect('', FIRST + REST, watcher='1.5 paused\n7 resuming\n')
         self.expect('pause_stops_jobs', FIRST + REST, watcher='0.5 paused\n2.5 resuming\n', credit=50)
 
+    def test_only_an_outlier_fails_at_no_cost(self):
+        def expect(rules, before, action='nack', partition=0):
+            """The last failure of the first worker is not counted, and its job comes again at once."""
+            failing = ''.join(run(job, 2 + job, kind) for job, kind in enumerate(before)) + run(2, 4, action)
+            retries = ''.join(run(job, 8 + job, attempt=2) for job, kind in enumerate(before) if kind == 'nack')
+            logs = failing, run(2, 4.1, redelivered=True) + retries
+            self.expect(rules, *(log.replace(' 0/2', f' {partition}/2') for log in logs), backoff_ms=200,
+                        publisher=stored().replace('stored 2 0', f'stored 2 {partition}'))
+        expect('', ['nack', 'nack'])
+        expect('', ['nack', 'nack'], 'reject')
+        expect('retry_waits', ['nack', 'nack'], 'postpone')
+        expect('attempts_count_failures retry_waits', ['nack', 'ack'])
+        expect('attempts_count_failures retry_waits', ['ack', 'nack'])
+        expect('one_worker_at_a_time', ['nack', 'ack'], 'reject')
+        expect('attempts_count_failures retry_waits', ['nack', 'nack'], partition=1)
+
+    def test_lone_worker_is_no_outlier(self):
+        nacks = ''.join(run(0, 2 + i, 'nack', attempt=1 + i) for i in range(3))
+        self.expect('attempts_count_failures', nacks + run(0, 6, attempt=3) + REST)
+        self.expect('', nacks + run(0, 6, attempt=3), REST)
+
+    def test_newcomer_is_an_outlier_after_two_crashes(self):
+        uncounted, crashed = run(0, 2, 'nack') + run(0, 3, redelivered=True), '1.5 doomed\n1.5 gone\n'
+        self.expect('attempts_count_failures', uncounted, REST, crashed)
+        self.expect('', uncounted, REST, crashed, crashed)
+
+    def test_only_an_endless_job_may_stay(self):
+        failing = dict(jobs=[Job('bad', action='nack'), Job('k'), Job('k')])
+        self.expect('', run(0, 2, 'nack') + REST, **failing)
+        self.expect('at_least_once', run(0, 2, 'nack') + REST, max_deliveries=3, **failing)
+
+    def test_good_job_is_late(self):
+        def worker(last_begin):
+            return run(0, 2) + run(1, 3) + run(2, last_begin)
+        self.expect('', worker(6), is_troubled=True)
+        self.expect('good_jobs_finish_in_time', worker(7), is_troubled=True)
+        self.expect('', worker(7), is_troubled=True, broken_workers=['hang'])
+        self.expect('good_jobs_finish_in_time', worker(9), is_troubled=True, broken_workers=['hang'])
+        self.expect('', worker(7), is_troubled=True, watcher=pulses(1, 2, '1') + pulses(3, 10, '1'))
+
+    def test_good_jobs_are_rejected(self):
+        def expect(rules, count, healthy=OPEN):
+            rejects = '0.4 broken reject\n' + OPEN + ''.join(run(job, 2 + job, 'reject') for job in range(count))
+            self.expect(rules, rejects, healthy, jobs=[Job('k')] * count, publisher=stored(range(count)),
+                        watcher=''.join(f'{2.1 + job} dead {job} rejected\n' for job in range(count)),
+                        is_troubled=True, broken_workers=['reject'])
+        expect('', 3)
+        expect('good_jobs_are_not_given_up', 4)
+        expect('', 4, OPEN + '4.5 doomed\n')
+
+    def test_good_job_uses_up_its_attempts(self):
+        nacks = '0.4 broken nack\n' + run(0, 2, 'nack') + run(0, 3, 'nack', attempt=2)
+        self.expect('good_jobs_are_not_given_up', nacks, OPEN + run(1, 4) + run(2, 4.1), max_deliveries=2,
+                    watcher='3.1 dead 0 max-deliveries\n', is_troubled=True, broken_workers=['nack'])
+
     def test_seed_draws_the_same_again(self):
         self.assertEqual(drawing.draw(1), drawing.draw(1))
+        self.assertEqual(troubles.draw(1), troubles.draw(1))
 
 
 if __name__ == '__main__':
