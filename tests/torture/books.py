@@ -75,11 +75,11 @@ class Faults:
 
 class Delivery:
     __slots__ = ('time', 'partition', 'offset', 'attempt', 'consumer', 'key', 'gateways', 'kind', 'until',
-                 'redelivered', 'row')
+                 'redelivered', 'peers')
 
     def __init__(self, time, partition, offset, attempt, consumer, key, gateways):
         self.gateways, self.redelivered = gateways, False
-        self.row = []  # its consumer's last settlements in this partition, up to its own
+        self.peers = []  # all that its consumer has settled in this partition, in that order
         self.time, self.partition, self.offset, self.attempt = time, partition, offset, attempt
         self.consumer, self.key, self.kind, self.until = consumer, key, None, None
 
@@ -107,7 +107,7 @@ class Reader:
     def read(self, path):
         name = os.path.basename(path)
         mine, ended, last = {}, [], 0
-        rows = collections.defaultdict(list)  # by partition
+        settled = collections.defaultdict(list)  # by partition
         for words in lines_of(path):
             kind = words[0]
             if kind == 'D':
@@ -121,14 +121,15 @@ class Reader:
             elif kind == 'S':
                 d = mine[(words[1], words[2], words[4])]
                 d.kind, d.until = int(words[3]), int(words[5])
-                d.row = rows[d.partition] = rows[d.partition][1 - FAILING_FROM:] + [d]
+                d.peers = settled[d.partition]
+                d.peers.append(d)
             elif kind == 'A':
                 self.answered(words)
             elif kind == 'B':
                 self.error(f'{name}: bytes that were never published: {" ".join(words[1:])}')
             elif kind == 'X':
                 ended.append(int(words[2]))
-                rows.clear()
+                settled.clear()
             elif kind == 'K':
                 ended.append(int(words[1]))
             elif kind == 'H':
@@ -217,17 +218,22 @@ class Reader:
                 self.error(f'{key} was delivered again after its ack was confirmed at {min(times)}: {after[0]}')
 
     def may_be_outlier(self, d: Delivery) -> bool:
-        """The reject of a consumer that fails everything returns the message. A new consumer may begin as failing.
+        """A reject returns the message if its consumer was failing, at the delivery or later. A new one may be.
 
         An ack ends a row of failures, unless the ack came too late or a fault kept it from the leader."""
-        return all(one.kind != ACK or self.books.faults.between(one.time, d.until) or
-                   self.books.faults.lease_ended(self.books.mailbox, one, one.until) for one in d.row)
+        faults, row = self.books.faults, FAILING_FROM
+        for one in d.peers[:d.peers.index(d) + 1]:
+            if one.kind != ACK or faults.between(one.time, one.until) or one.until - one.time >= LEASE_US:
+                row += 1
+            elif row < FAILING_FROM or one.until < d.time - LEASE_US:
+                row = 0
+        return row >= FAILING_FROM
 
     def was_spared(self, key: tuple[int, int]) -> bool:
         """The message came again after its last confirmed reject, and an outlier may have sent that reject."""
         delivered = self.rejected[key][1]
         got = self.deliveries[key]
-        return got[-1].time > delivered and any(d.time == delivered and self.may_be_outlier(d) for d in got)
+        return any(d.time == delivered and d.until <= got[-1].time and self.may_be_outlier(d) for d in got)
 
     def why(self, a, b):
         """The reason for delivery b after delivery a, or None."""

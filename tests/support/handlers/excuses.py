@@ -3,6 +3,8 @@
 where it was seen to stand still.
 """
 
+import functools
+
 from .history import NEVER, Span
 
 FAILING_FROM = 3  # failures in a row
@@ -63,35 +65,39 @@ def first_risk_to_attempts(history):
     return min([span.start for span in spans] + refused, default=NEVER)
 
 
-def heard_at(run):
-    """By this time, the leader had the run's settlement. Over AMQP, a delivery for the returned credit shows that."""
-    if run.result:
-        return run.answered
-    return min((later.begin for later in run.worker.runs if not later.attempt and later.asked >= run.end),
-               default=NEVER)
+@functools.lru_cache(maxsize=256)
+def times_of_failing(history, worker, partition):
+    """When the partition's leader may have counted the worker as failing. Only an ack that has arrived ends that.
+
+    Threads settle in any order. After a loss, and for a new leader, the worker may be a new consumer.
+    """
+    runs = sorted((run for run in worker.runs if history.partition_of(run.job) == partition), key=lambda run: run.end)
+    acks = [run for run in runs if run.action == 'ack' and not may_lose_lease(history, run, run.heard)]
+    failures = [run for run in runs if run.action not in ('ack', '')]
+
+    def until_next_ack(start, end):
+        return Span(start, next((ack.heard for ack in acks if ack.end > end), NEVER))
+
+    def may_end_row(last):
+        began = max((ack.end for ack in acks if ack.heard < last.end), default=0)
+        return sum(run.end <= last.heard and run.heard > began for run in failures) >= FAILING_FROM
+
+    leaves = [loss.start for other in history.workers for loss in other.losses]
+    leaves += [other.deployed_at for other in history.workers]
+    arrivals = [until_next_ack(*span) for span in [Span(0, 0), *worker.losses, *history.leader_changes]]
+    distrusted = [span for span in arrivals if sum(leave < span.end for leave in leaves) >= LEAVERS_FOR_DISTRUST]
+    return distrusted + [until_next_ack(run.end, run.heard) for run in failures if may_end_row(run)]
 
 
 def may_be_outlier(history, run):
-    """The leader may have taken this run's worker for a broken one. Then the run's failure costs the job nothing.
-
-    Each partition counts the failures since the last ack. Threads settle in any order, and a new connection is a new
-    consumer.
-    """
-    worker, partition = run.worker, history.partition_of(run.job)
+    """The leader may have taken the worker for a broken one, at the delivery or later. Then a failure costs nothing."""
     if run.action in ('ack', '') or history.plan.max_deliveries == 1:
         return False
-    if len(history.workers) == 1 and not worker.losses:
+    if len(history.workers) == 1 and not run.worker.losses:
         return False
-    runs = [other for other in worker.runs if history.partition_of(other.job) == partition]
-    acks = [other for other in runs if other.action == 'ack' and other.end < run.end]
-    row_began = next((ack.end for ack in reversed(acks)
-                      if heard_at(ack) < run.end and not may_lose_lease(history, ack, run.end)), 0)
-    heard = heard_at(run)
-    row = [other for other in runs if other.action != 'ack' and other.end <= heard and heard_at(other) > row_began]
-    leavers = sum(loss.start < heard for other in history.workers for loss in other.losses)
-    leavers += sum(other.deployed_at < heard for other in history.workers)
-    is_newcomer = not row_began or meet(worker.losses, row_began, heard)
-    return len(row) >= FAILING_FROM or (is_newcomer and leavers >= LEAVERS_FOR_DISTRUST)
+    returned = [other.end for other in history.runs_of[run.job] if other.end < run.begin]
+    ready_at = max(returned, default=history.sent[run.job])
+    return meet(times_of_failing(history, run.worker, history.partition_of(run.job)), ready_at, run.heard)
 
 
 def ends_job(history, run):

@@ -34,7 +34,7 @@ class Span(NamedTuple):
         return self.start <= end and start <= self.end
 
 
-@dataclass
+@dataclass(eq=False)
 class Worker:
     number: int
     losses: list[Span] = field(default_factory=list)  # of the connection: from the cause until the worker knew
@@ -65,6 +65,7 @@ class Run:
     action: str = ''
     answered: float = NEVER
     result: str = ''
+    heard: float = NEVER  # by then, the leader had the settlement
 
     @property
     def is_final(self):
@@ -130,6 +131,13 @@ def run_of(worker, begin, job, asked, redelivered, attempt='0', lease_ms='0', pl
     return Run(worker, int(job), begin, float(asked), redelivered == '1', int(attempt), int(lease_ms) / 1000, place)
 
 
+def note_heard(runs):
+    """AMQP confirms no settlement, but a delivery for the returned credit shows that it has arrived."""
+    for place, run in enumerate(runs):
+        sent_later = (later.begin for later in runs[place:] if later.asked >= run.end)
+        run.heard = run.answered if run.attempt else next(sent_later, NEVER)
+
+
 def read_worker(number, lines, node_failed_at):
     worker, runs = Worker(number, losses_in(lines, node_failed_at), standstills_in(lines)), {}
     for time, word, rest in lines:
@@ -156,6 +164,7 @@ def read_worker(number, lines, node_failed_at):
     for run in worker.runs:  # another thread may log a beginning while the process exits
         if run.end == NEVER and run.begin > worker.doomed_at:
             run.end = run.begin
+    note_heard(worker.runs)
     return worker
 
 
