@@ -124,6 +124,19 @@
     X(first_retry_waits, "by default, the first retry is prompt: one failure delays a message") \
     X(close_backs_off, "an orderly close starts no default back-off: a client's prefetch waits after each restart") \
     X(crash_takes_neighbours, "by default, messages that lose consumers are isolated: a crash takes the others with it") \
+    X(outlier_served, "a consumer that fails everything is taken out of turn: it holds up or gives up good jobs") \
+    X(outlier_not_excused, "an outlier's failures count no attempt: its probes are given up") \
+    X(outlier_never_probed, "an outlier gets probes: a mended worker stays idle") \
+    X(fast_failer_unchecked, "if all consumers fail, a much faster one is excused: it gives up the backlog") \
+    X(crasher_trusted, "after false starts, newcomers begin as failing: a crashing worker gives up good jobs") \
+    X(retries_go_first, "retries leave room for first deliveries: jobs that fail slowly starve new ones") \
+    X(retries_go_last, "first deliveries leave room for retries: a backlog starves a retry") \
+    X(release_spins, "a job that is released again and again backs off: it spins") \
+    X(quorum_loses_place, "a quorum queue with a delivery limit has no default back-off: a requeued job loses its place") \
+    X(poison_blocks_key, "a stalled key gets spare places: poison jobs block their tenant") \
+    X(outage_tries_all, "a stalled key gets only a few spare places: an outage tries every job") \
+    X(crash_takes_last_attempt, "a crash takes a last attempt only from a job that ran alone: good jobs are given up") \
+    X(pauses_stay_narrow, "each success widens isolation: good jobs run one by one") \
     X(close_isolates, "an orderly close starts no default isolation: a batch worker pauses after restarts") \
     X(priority_ignored, "the highest priority is delivered first: urgent messages wait") \
     X(ids_in_flight_ignored, "an id counts from its proposal on: a repeated publish is stored twice") \

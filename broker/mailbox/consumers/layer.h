@@ -11,6 +11,7 @@ void consumer_resume_active(struct consumer *c); /* exclusive: after its report 
 void consumer_free(struct consumer *c);
 void consumers_await(struct queue *q); /* the holders: lost until they attach */
 void consumer_detached(const struct consumer *c, enum err reason);
+void consumer_step_down(struct consumer *c); /* exclusive: a standby takes over, if there is one */
 void consumer_stalled(struct consumer *c);
 void on_consumer_timer(struct consumer *c);
 void on_lease_timer(struct queue *q); /* checks its first lease */

@@ -32,13 +32,13 @@ void active_report(const struct consumer *c, enum mailbox_effect_type type) {
 }
 
 static bool is_better_standby(const struct consumer *c, const struct consumer *than) {
-    if (c->health.hung != than->health.hung)
-        return than->health.hung;
+    if (health_rule(c)->rank != health_rule(than)->rank)
+        return health_rule(c)->rank < health_rule(than)->rank;
     return c->role.priority > than->role.priority;
 }
 
 /* The connected consumer of the highest priority that has waited longest, other than the first; or NULL.
- * Hung consumers come last. */
+ * Unwell consumers come last. */
 static struct consumer *standby(const struct queue *q) {
     struct consumer *best = NULL;
     for (struct consumer *c = q->attached->next; c; c = c->next)
@@ -61,7 +61,7 @@ bool active_pass_on(struct queue *q) {
 
 static void skip_resting(struct queue *q) {
     const struct consumer *next = q->attached->health.rests ? standby(q) : NULL;
-    if (!next || next->health.hung)
+    if (!next || health_rule(next)->rank)
         return;
     if (q->attached->choice)
         effect_notice(q->dispatcher, NOTICE_REPLACED, 0);

@@ -1,52 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Delivers the first messages of the runnable keys, in the order of their heap. */
 #include "base/minmax.h"
-#include "mailbox/dispatch/hung.h"
+#include "mailbox/dispatch/probes.h"
 #include "mailbox/queue/keys.h"
 
 enum {
-    FREE_KEY_SEARCH_MAX = 256, /* keys that keys_next_free looks at */
-    PASSED_MAX = 1024,         /* runnable keys that one dispatch passes over */
-    OUTDATED_KEY_STEPS = 7,    /* more than for another key, because its queue may have to be freed */
-    SHARED_RUN_MAX = 256,      /* messages in one delivery while other consumers have credit .. */
-    SHARED_RUN_PART = 32       /* .. and at most this part of a consumer's share */
+    PASSED_MAX = 1024,      /* runnable keys that one dispatch passes over */
+    OUTDATED_KEY_STEPS = 7, /* more than for another key, because its queue may have to be freed */
+    SHARED_RUN_MAX = 256,   /* messages in one delivery while other consumers have credit .. */
+    SHARED_RUN_PART = 32    /* .. and at most this part of a consumer's share */
 };
-
-static struct key *first_runnable(const struct queue *q) {
-    struct heap_node *n = heap_first(&q->keys.runnable);
-    if (n && n->kind == TURN_OF_OWNER)
-        n = heap_first(&OWNER_OF(n, struct consumer, key_turn)->runnable);
-    return n ? OWNER_OF(n, struct key, turn) : NULL;
-}
-
-static struct range first_message(struct queue *q, const struct key *k, const struct stored_batch **b,
-                                  struct returned *history) {
-    uint64_t first = key_first(k);
-    *b = batches_at(&q->dispatcher->ledger->batches, first);
-    CHECK(*b);
-    dispatch_batch(q, *b, first);
-    returned_run(q->subscription, first, first + 1, history);
-    struct range r = {first, first + 1, {.a = MESSAGE_READY}};
-    replay_run(q->subscription, r.first, r.end, &r.value.c);
-    return r;
-}
-
-bool keys_next_free(struct queue *q, struct range *r, const struct stored_batch **b,
-                    struct returned *history) {
-    const struct heap *h = &q->keys.runnable;
-    const struct key *best = NULL;
-    for (size_t i = 0; i < h->count && i < FREE_KEY_SEARCH_MAX; i++) {
-        if (h->items[i]->kind != TURN_OF_KEY)
-            continue;
-        const struct key *k = OWNER_OF(h->items[i], struct key, turn);
-        bool is_free = !key_is_outdated(q, k) && (!k->hash || !k->delivered);
-        if (is_free && (!best || key_first(k) < key_first(best)))
-            best = k;
-    }
-    if (best)
-        *r = first_message(q, best, b, history);
-    return best;
-}
 
 /* Whether a consumer that holds so many messages of so many keys may get another one of these keys. A key
  * whose acks are not committed yet still counts as busy, so there can be more keys than messages. */
@@ -63,7 +26,7 @@ static bool has_spare_credit(const struct consumer *c, uint64_t held, uint64_t b
 static uint64_t run_length_max(const struct consumer *c) {
     const struct queue *q = c->queue;
     uint64_t most = MIN(MIN(run_messages_max(q), c->credit), c->credit_bytes / q->message_bytes);
-    if (hung_is_demoted(c))
+    if (health_rule(c)->in_turn != GETS_ALL)
         return 1;
     if (q->eligible.count <= 1)
         return most;
@@ -80,20 +43,26 @@ static bool continues_run(const struct consumer *c, const struct key *k, uint64_
         return false;
     if (!k->in_run && key_first(k) != offset)
         return false;
+    if (q->keys.takes_turns && key_lane(k) != LANE_FIRST) /* its turn is no round */
+        return keys_runnable(&q->keys) == 1;
     if (q->keys.takes_turns)
-        return q->keys.runnable.count == 1 || (!k->in_run && k->turn.key <= q->keys.round);
+        return keys_runnable(&q->keys) == 1 || (!k->in_run && k->turn.key <= q->keys.round);
     return c == (key_owner(k) ? key_owner(k) : next_consumer(q));
 }
 
-static void extend_run(struct consumer *c, struct key *k, const struct stored_batch *b, struct range *r) {
+static void extend_run(struct consumer *c, struct job *job) {
     struct queue *q = c->queue;
+    struct key *k = job->key;
+    const struct stored_batch *b = job->batch;
+    struct range *r = &job->messages;
     struct range most = *r;
     struct returned history;
-    most.end = MIN(MIN(r->first + run_length_max(c), batch_end(b)), q->keys.scanned);
+    most.end = MIN(MIN(r->first + MIN(run_length_max(c), job->most), batch_end(b)), q->keys.scanned);
     if (most.end == r->end)
         return;
     most.end = MIN(most.end, ranges_at(&q->messages, r->first)->end);
     most.end = returned_run(q->subscription, most.first, most.end, &history);
+    retries_lane(q, &most);
     isolation_shorten(c, &most);
     uint64_t busy_keys = c->busy_keys + (k->hash && !k->delivered);
     for (k->in_run = 1; r->end < most.end; r->end++, k->in_run++) {
@@ -111,17 +80,31 @@ static void extend_run(struct consumer *c, struct key *k, const struct stored_ba
 
 /* ---- dispatch ---- */
 
+/* Why the consumer's health keeps this message from it, if it does. */
+static enum wait_cause wait_for_health(const struct consumer *c, const struct job *job) {
+    bool is_owner = key_owner(job->key);
+    enum ration ration = health_rule(c)->in_turn;
+    if (ration == GETS_ALL)
+        return WAIT_NOTHING;
+    if (is_owner && health_rule(c)->is_excused)
+        return c->health.probes_held && probes_due(c) ? WAIT_NOTHING : WAIT_KEY;
+    if (ration == GETS_NONE || !probes_is_new(c->queue, job))
+        return WAIT_HUNG;
+    return !is_owner && probes_await_better(c, job->messages.first) ? WAIT_PREFERRED : WAIT_NOTHING;
+}
+
 /* Delivers the first messages of a runnable key, or returns why not. */
-static enum wait_cause dispatch_key(struct queue *q, struct key *k) {
-    const struct stored_batch *b;
-    struct returned history;
-    struct range r = first_message(q, k, &b, &history);
-    if (expiry_reached(q, b, &r)) {
+static enum wait_cause dispatch_key(struct queue *q, struct job *job) {
+    struct key *k = job->key;
+    job_of_key(q, k, job);
+    if (expiry_reached(q, job->batch, &job->messages)) {
         expiry_hurry(q);
         return WAIT_REMOVAL;
     }
-    if (retries_full(q, &history))
+    if (retries_full(q, &job->history))
         return WAIT_RETRIES;
+    if (!key_owner(k) && probes_take_retry(q, *job))
+        return WAIT_NOTHING;
     struct consumer *owner = key_owner(k), *c = owner ? owner : next_consumer(q);
     if (!c)
         return q->attached ? WAIT_CREDIT : WAIT_CONSUMER;
@@ -129,14 +112,20 @@ static enum wait_cause dispatch_key(struct queue *q, struct key *k) {
         return WAIT_KEY;
     if (owner && k->delivered && !has_spare_credit(c, c->unsettled, c->busy_keys))
         return WAIT_KEY;
-    if (hung_is_demoted(c) && !hung_is_new(&q->levels[0], r.first, &history))
-        return WAIT_HUNG;
-    if (hung_is_demoted(c) && !owner && hung_awaits_healthy(c, r.first))
-        return WAIT_PREFERRED;
-    q->keys.round = MAX(q->keys.round, k->turn.key);
-    extend_run(c, k, b, &r);
-    deliver(c, b, &r, &history);
+    enum wait_cause wait = wait_for_health(c, job);
+    if (wait != WAIT_NOTHING)
+        return wait;
+    if (key_lane(k) == LANE_FIRST)
+        q->keys.round = MAX(q->keys.round, k->turn.key);
+    extend_run(c, job);
+    deliver(c, job);
     return WAIT_NOTHING;
+}
+
+/* What the first consumer with credit may get. */
+static enum ration best_ration(const struct queue *q) {
+    struct heap_node *first = heap_first(&q->eligible);
+    return first ? health_rule(OWNER_OF(first, struct consumer, turn))->in_turn : GETS_NONE;
 }
 
 /* Why messages wait if no key in the heap has given a reason. */
@@ -151,26 +140,28 @@ static enum wait_cause wait_of_keys(const struct queue *q) {
         return WAIT_KEY;
     if (!q->eligible.count)
         return WAIT_CREDIT;
-    return hung_only_demoted_have_credit(q) ? WAIT_HUNG : WAIT_KEY;
+    return best_ration(q) == GETS_ALL ? WAIT_KEY : WAIT_HUNG;
 }
 
 enum wait_cause keys_dispatch(struct queue *q) {
     struct dispatcher *d = q->dispatcher;
-    struct key *passed[PASSED_MAX], *k;
+    struct key *passed[PASSED_MAX];
     size_t passed_count = 0;
     enum wait_cause reason = WAIT_NOTHING;
-    for (; passed_count < PASSED_MAX && !turn_is_full(d) && (k = first_runnable(q)); d->steps++) {
+    for (struct job job; passed_count < PASSED_MAX && !turn_is_full(d) && next_job(q, &job); d->steps++) {
+        struct key *k = job.key;
         if (key_is_outdated(q, k)) {
             key_update(q, k);
             d->steps += OUTDATED_KEY_STEPS;
             continue;
         }
-        enum wait_cause wait = dispatch_key(q, k);
+        enum wait_cause wait = dispatch_key(q, &job);
         if (wait == WAIT_NOTHING)
             continue;
         if (wait != WAIT_KEY && reason != WAIT_HUNG)
             reason = wait;
         bool stops_all = wait == WAIT_CREDIT || wait == WAIT_CONSUMER || wait == WAIT_PREFERRED;
+        stops_all |= wait == WAIT_HUNG && best_ration(q) == GETS_NONE;
         if (stops_all || !q->eligible.count)
             break;
         key_pass_over(q, k);

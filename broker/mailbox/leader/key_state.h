@@ -8,15 +8,26 @@
 #include "mailbox/leader/key_queue.h"
 #include "mailbox/ledger/ranges.h"
 
+/* Where a READY message waits, or the key whose first message it is (queue/retries.h). */
+enum lane { LANE_FIRST, LANE_PROMPT, LANE_BACKED_OFF, LANES };
+
 enum { TURN_OF_KEY, TURN_OF_OWNER }; /* heap_node.kind in keys.runnable */
 
 struct key_extra {           /* what only some keys need */
     struct ranges returned;  /* they wait again, after they had left the key's queue */
     struct key *prev, *next; /* with a limit: in keys.stalled. Otherwise: the keys of the owner */
     int64_t stalled_since;   /* log time; 0: it is not stalled */
-    uint64_t unlisted;       /* waiting messages that are only counted, because memory was short */
-    uint64_t cut_at;         /* while there are such: they are those from this offset on */
-    bool is_starved;         /* it may run, but all its waiting messages are unlisted */
+    int64_t spared_at;       /* log time at which it last got a spare place */
+    uint32_t spare;          /* so many of its returning messages take no place */
+    uint32_t retry_after;    /* with spare places: so many first deliveries may pass its retries */
+    bool
+        passes_retries; /* its next message is the first of its queue, although `returned` has earlier ones */
+    uint32_t failures;  /* since its last success, or spare place */
+    enum lane lane;     /* of its first message, while it is runnable and has no owner */
+    int64_t lane_turn;  /* its place in a lane of retries */
+    uint64_t unlisted;  /* waiting messages that are only counted, because memory was short */
+    uint64_t cut_at;    /* while there are such: they are those from this offset on */
+    bool is_starved;    /* it may run, but all its waiting messages are unlisted */
     /* Only with dispatch by key: */
     struct ranges returning; /* REQUEUEING or DELAYED */
     struct consumer *owner;  /* gets all messages of the key while some are under way */
@@ -59,10 +70,13 @@ struct keys {
     uint32_t limit;   /* of a key's messages under way; 0: none */
     bool takes_turns; /* otherwise, the oldest message is first */
     int64_t round;
-    uint64_t scanned;     /* every READY message below this offset waits at its key */
-    struct heap runnable; /* keys without an owner, and eligible owners of runnable keys */
-    struct heap longest;  /* keys by about their number of waiting messages */
-    struct key *stalled;  /* in the order in which they stalled */
+    uint64_t scanned; /* every READY message below this offset waits at its key */
+    /* Keys without an owner; in LANE_FIRST, also the eligible owners of runnable keys. */
+    struct heap runnable[LANES];
+    int64_t lane_turns;  /* given out so far */
+    struct heap longest; /* keys by about their number of waiting messages */
+    struct key *stalled; /* in the order in which they stalled */
+    struct heap_node stalls_timer;
     /* sums over the keys */
     uint64_t waiting, runnable_messages, stalled_count, unlisted, starved_count;
     size_t bytes;

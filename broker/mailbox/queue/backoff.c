@@ -5,6 +5,7 @@
 #include "model/settings/retry_defaults.h"
 
 enum { LAST_BACKOFF_US = 10000 }; /* a message that is about to expire must not spin */
+enum { PROMPT_RELEASES = 20 };
 
 static bool has_default(const struct dispatcher *d) {
     return settings_back_off_by_default(&d->latest_settings);
@@ -16,12 +17,8 @@ bool backoff_is_on(const struct dispatcher *d) {
 
 /* Returns how often a close has returned the first message. Shortens the range to those with that count. */
 static uint64_t closes_of(const struct queue *q, struct range *r) {
-    const struct range *next = ranges_from(&q->closed, r->first);
-    if (!next)
-        return 0;
-    bool covers = next->first <= r->first;
-    r->end = MIN(r->end, covers ? next->end : next->first);
-    return covers ? next->value.a : 0;
+    const struct range *closes = note_at(&q->closed, r);
+    return closes ? closes->value.a : 0;
 }
 
 int64_t backoff_after_close(struct queue *q, struct range r) {
@@ -69,17 +66,34 @@ static int64_t due_within_life(const struct queue *q, struct range *r, int64_t d
     return result;
 }
 
+static int64_t due_by_settings(const struct queue *q, struct range *r, uint64_t doublings) {
+    const struct dispatcher *d = q->dispatcher;
+    const struct mailbox_settings *s = &d->latest_settings;
+    if (s->retry_min)
+        return due_after(d, s->retry_min, s->retry_max, doublings, r->first);
+    int64_t due = due_after(d, DEFAULT_BACKOFF_MIN_US, DEFAULT_BACKOFF_MAX_US, doublings, r->first);
+    return due_within_life(q, r, due);
+}
+
+int64_t backoff_after_refusal(const struct queue *q, struct range *r) {
+    struct returned history;
+    r->end = returned_run(q->subscription, r->first, r->end, &history);
+    uint32_t returns = history.number - replay_numbers_skipped(r);
+    if (!backoff_is_on(q->dispatcher) || returns < PROMPT_RELEASES || MUTATED(release_spins))
+        return 0;
+    return due_by_settings(q, r, returns - PROMPT_RELEASES);
+}
+
 int64_t backoff_due(const struct queue *q, struct range *r, uint32_t earlier_attempts) {
     const struct dispatcher *d = q->dispatcher;
     const struct mailbox_settings *s = &d->latest_settings;
     if (s->retry_min)
-        return due_after(d, s->retry_min, s->retry_max, earlier_attempts, r->first);
+        return due_by_settings(q, r, earlier_attempts);
     if (!has_default(d) || MUTATED(failure_spins))
         return 0;
-    uint64_t exempt = closes_of(q, r) + (MUTATED(first_retry_waits) ? 0 : settings_prompt_retries(s));
-    if (earlier_attempts < exempt)
+    if (s->quorum && s->max_deliveries &&
+        !MUTATED(quorum_loses_place)) /* as in RabbitMQ; the limit ends the loop */
         return 0;
-    uint64_t doublings = earlier_attempts - exempt;
-    int64_t due = due_after(d, DEFAULT_BACKOFF_MIN_US, DEFAULT_BACKOFF_MAX_US, doublings, r->first);
-    return due_within_life(q, r, due);
+    uint64_t exempt = closes_of(q, r) + (MUTATED(first_retry_waits) ? 0 : settings_prompt_retries(s));
+    return earlier_attempts < exempt ? 0 : due_by_settings(q, r, earlier_attempts - exempt);
 }

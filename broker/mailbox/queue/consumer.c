@@ -68,10 +68,13 @@ void consumer_reorder(struct consumer *c) {
     rotation_place(c, consumer_eligible(c));
 }
 
-/* A gateway skips the consumers that it knows to be hung. */
-bool hung_must_ask_all(const struct queue *q) {
-    for (const struct consumer *c = q->health.hung; c; c = c->health.next)
-        if (!hung_is_demoted(c))
-            return true;
-    return false;
+void consumer_set_resting(struct consumer *c, bool rests) {
+    if (c->health.rests == rests)
+        return;
+    c->health.rests = rests;
+    c->queue->ready_sent = false;
+    asking_reset(c);
+    consumer_reorder(c);
+    if (consumer_served(c))
+        asking_invite(c);
 }

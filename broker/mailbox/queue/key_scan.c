@@ -138,7 +138,7 @@ static bool has_room(const struct queue *q) {
     const struct keys *keys = &q->keys;
     if (keys_cached_bytes(keys) < keys->fill_bytes)
         return true;
-    return keys->runnable.count + keys->starved_count < runnable_keys_min(q);
+    return keys_runnable(keys) + keys->starved_count < runnable_keys_min(q);
 }
 
 static void scan_batch(struct queue *q) {
@@ -162,7 +162,7 @@ static bool scan_waits(const struct queue *q) {
 }
 
 static bool can_scan(const struct queue *q) {
-    if (q->counts[MESSAGE_READY] == q->keys.waiting || q->keys.runnable.count >= RUNNABLE_KEYS_MAX)
+    if (q->counts[MESSAGE_READY] == q->keys.waiting || keys_runnable(&q->keys) >= RUNNABLE_KEYS_MAX)
         return false;
     return has_room(q) && !scan_waits(q);
 }
@@ -183,8 +183,11 @@ struct cache_use keys_cache(const struct queue *q) {
     const struct dispatcher *d = q->dispatcher;
     const struct keys *keys = &q->keys;
     const uint64_t *n = q->counts;
+    size_t heap_places = keys->longest.capacity;
+    for (enum lane lane = LANE_FIRST; lane < LANES; lane++)
+        heap_places += keys->runnable[lane].capacity;
     size_t slots_bytes = (keys->table.capacity + keys->table.cleared) * sizeof(struct key_slot) +
-                         (keys->runnable.capacity + keys->longest.capacity) * sizeof(struct heap_node *);
+                         heap_places * sizeof(struct heap_node *);
     size_t unpaid_bytes = saturating_sub(slots_bytes, keys->table.count * KEY_SLOTS_BYTES);
     uint64_t backlog =
         saturating_sub(n[MESSAGE_READY], keys->waiting) + n[MESSAGE_MAYBE_DELIVERED] + n[MESSAGE_UNCLAIMED];
@@ -199,7 +202,7 @@ static bool is_complete(const struct queue *q) {
     const struct keys *keys = &q->keys;
     if (keys->outdated || keys->unlisted || scan_waits(q))
         return false;
-    return q->counts[MESSAGE_READY] == keys->waiting || keys->runnable.count >= RUNNABLE_KEYS_MAX;
+    return q->counts[MESSAGE_READY] == keys->waiting || keys_runnable(keys) >= RUNNABLE_KEYS_MAX;
 }
 
 static void trim_heap(struct heap *h) {
@@ -221,7 +224,8 @@ static void review_cache(struct queue *q) {
     }
     if (!keys->outdated && (is_too_large || must_rescan(q)))
         keys_void_queues(q);
-    trim_heap(&keys->runnable);
+    for (enum lane lane = LANE_FIRST; lane < LANES; lane++)
+        trim_heap(&keys->runnable[lane]);
     trim_heap(&keys->longest);
 }
 
@@ -241,6 +245,7 @@ static void pace_rescan(struct queue *q, uint64_t steps) {
 void keys_open(struct queue *q) {
     q->keys.turn_at = USEC_NEVER;
     q->keys.timer.kind = TIMER_KEYS;
+    q->keys.stalls_timer.kind = TIMER_STALLS;
     review_order(q);
     keys_void_queues(q);
 }

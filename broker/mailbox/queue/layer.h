@@ -4,7 +4,9 @@
 #define MAILROOM_MAILBOX_QUEUE_LAYER_H
 
 #include "mailbox/leader/layer.h"
+#include "mailbox/queue/health.h"
 #include "mailbox/queue/isolation.h"
+#include "mailbox/queue/retries.h"
 #include "mailbox/queue/rotation.h"
 #include "model/aside.h"
 
@@ -27,6 +29,19 @@ void announce_all(struct queue *q);      /* READY for that of any consumer */
 bool credit_expected(struct queue *q, int64_t above);
 void on_credit_timer(struct queue *q);
 
+/* ---- attempts.c ---- */
+enum failure_kind {
+    FAILED_BY_NACK,
+    FAILED_BY_REJECT,
+    FAILED_BY_RELEASE, /* see health_released */
+    FAILED_BY_TIMEOUT,
+    FAILED_BY_CRASH,
+    FAILED_BY_CLOSE /* an AMQP client has closed its channel */
+};
+/* r: messages in the same state. due: the log time of the next delivery, if the program has named one. */
+void attempts_fail(struct queue *q, struct range r, enum failure_kind kind, int64_t due,
+                   const struct reply_to *reply_to);
+
 /* ---- consumer.c ---- */
 struct consumer *consumer_find(const struct queue *q, const struct consumer_id *id);
 struct consumer *consumer_at(struct dispatcher *d, const struct consumer_id *id, const char *subscription);
@@ -36,18 +51,7 @@ bool consumer_is_lost(const struct consumer *c);
 void credit_back(struct consumer *c); /* returns all of it to its gateway */
 /* Updates its position among the eligible consumers, after its credit or load has changed. */
 void consumer_reorder(struct consumer *c);
-
-static inline bool hung_is_demoted(const struct consumer *c) {
-    return c->health.hung && c->queue->health.healthy_count;
-}
-
-/* The priority that dispatch uses. That of a hung consumer is below INT32_MIN. */
-static inline int64_t hung_priority(const struct consumer *c) {
-    return c->health.hung ? (int64_t)c->role.priority - UINT32_MAX - 1 : c->role.priority;
-}
-
-/* Whether READY for any consumer could miss the consumers that come first. */
-bool hung_must_ask_all(const struct queue *q);
+void consumer_set_resting(struct consumer *c, bool rests);
 bool queue_is_exclusive(const struct queue *q);
 bool queue_is_in_partition_0(const struct queue *q);
 struct mailbox_effect *credit_return(struct consumer *c);
@@ -92,7 +96,12 @@ static inline uint32_t replay_level(const struct queue *q) {
 bool messages_next(const struct queue *q, uint64_t *at, uint64_t end, struct range *out);
 /* The only way to change a state. r: messages in the same state. */
 void messages_move(struct queue *q, const struct range *r, enum message_state to, struct lease *lease);
-struct lease *messages_lease(struct consumer *c, const struct range *r, uint64_t epoch, uint32_t number);
+/* Messages that are DELIVERED already keep their marks and their age. */
+struct lease *messages_lease(struct consumer *c, const struct range *r, uint64_t epoch, uint32_t number,
+                             struct lease_marks marks);
+/* The note about the first of these messages, or NULL. Shortens the range to the messages with that result.
+ */
+const struct range *note_at(const struct ranges *notes, struct range *r);
 void messages_delay(struct queue *q, const struct range *r, uint64_t epoch, int64_t due);
 /* An earlier leader may have delivered them. */
 bool maybe_delivered(const struct dispatcher *d, const struct range *r);

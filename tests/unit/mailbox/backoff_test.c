@@ -87,6 +87,14 @@ STORY(backoff, a_quorum_queue_begins_after_20_returns, WITH(.limit_ready = true,
     fails(w, 1, 200);
 }
 
+STORY(backoff, a_delivery_limit_leaves_a_quorum_queue_none_but_for_releases,
+      WITH(.limit_ready = true, .quorum = true, .max_deliveries = 100)) {
+    fails(w, 20, 0);
+    expect_wait_after(w, (struct mailbox_settlement){.kind = SETTLE_RELEASE}, 0);
+    expect_wait_after(w, (struct mailbox_settlement){.kind = SETTLE_RELEASE}, 200 * USEC_MS);
+    fails(w, 30, 0);
+}
+
 STORY(backoff, a_classic_queue_has_none, WITH(.limit_ready = true)) {
     fails(w, 50, 0);
 }

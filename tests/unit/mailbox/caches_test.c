@@ -140,7 +140,7 @@ STORY(caches, subscriptions_share_the_grant, ORDERED()) {
     run_with(w, GRANT, 500);
     cr_expect(le(sz, cached_bytes(w), GRANT + 4 * BEYOND_GRANT));
     for (size_t i = 0; i < 4; i++)
-        cr_expect(gt(sz, w->leader->dispatcher->queues[i]->keys.runnable.count, 100));
+        cr_expect(gt(sz, w->leader->dispatcher->queues[i]->keys.runnable[LANE_FIRST].count, 100));
 }
 
 STORY(caches, a_later_subscription_and_a_full_one_come_to_rest, ORDERED()) {

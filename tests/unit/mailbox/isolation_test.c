@@ -18,9 +18,6 @@
 
 enum { JOBS_HELD = 6, CREDIT = 50, LAST = 2 /* the delivery number of the third attempt */ };
 
-static const enum dispatch modes[] = {DISPATCH_ROUND_ROBIN, DISPATCH_LEAST_LOADED, DISPATCH_KEY,
-                                      DISPATCH_EXCLUSIVE};
-
 static uint64_t held_by(struct world *w, char name) {
     struct consumer_id id = world_consumer(name);
     return consumer_find(queue_find(w->leader->dispatcher, "default"), &id)->unsettled;
@@ -68,29 +65,6 @@ static void set_window(struct world *w, usec_t window) {
     world_wait(w, 0);
 }
 
-Test(isolation, only_the_bad_jobs_die) {
-    for (size_t i = 0; i < sizeof modes / sizeof *modes; i++) {
-        struct world *w = WITH(3, WINDOW, .dispatch = modes[i], .aside = true); /* which drops what dies */
-        endanger(w);
-        start(w, 'A');
-        for (uint64_t offset = 0; offset < JOBS_HELD; offset++) {
-            HOLDS('A', 1);
-            if (offset != 1 && offset != 4) {
-                ack(w, 'A', offset);
-                continue;
-            }
-            crash(w, 'A');
-            world_wait(w, 2 * WINDOW); /* a slow restart */
-            start(w, 'A');
-        }
-        COUNTS(acked, JOBS_HELD - 2);
-        COUNTS(dropped, 2);
-        world_publish_next(w, 5);
-        HOLDS('A', 5);
-        world_close(w);
-    }
-}
-
 Test(isolation, begins_by_default_at_the_second_loss) {
     const struct {
         struct mailbox_settings settings;
@@ -120,17 +94,18 @@ Test(isolation, begins_by_default_at_the_second_loss) {
     }
 }
 
-STORY(isolation, a_single_loss_holds_a_batch_for_a_second_at_most, WITH(2, 0)) {
+STORY(isolation, a_last_attempt_is_spared_unless_the_job_ran_alone, WITH(2, 0, .aside = true)) {
+    world_publish_next(w, JOBS_HELD);
+    lose(w, 2);
+    COUNTS(dropped, 0);
+    lose(w, 1);
+    COUNTS(dropped, 1);
+}
+
+STORY(isolation, a_single_attempt_is_never_spared, WITH(1, 0, .aside = true)) {
     world_publish_next(w, JOBS_HELD);
     lose(w, 1);
-    start(w, 'A');
-    world_wait(w, USEC_S - 1);
-    HOLDS('A', 1);
-    world_settle(w, 'A', SETTLE_ACK, 0, 1, 1);
-    world_wait(w, USEC_S - 1);
-    HOLDS('A', 1);
-    world_wait(w, 1);
-    HOLDS('A', JOBS_HELD - 1);
+    COUNTS(dropped, JOBS_HELD);
 }
 
 Test(isolation, an_orderly_close_counts_only_for_the_named_setting) {
@@ -278,7 +253,7 @@ STORY(isolation, the_window_stands_while_nothing_commits, WITH(3, WINDOW)) {
     endanger(w);
     start(w, 'A');
     w->manual_commit = true;
-    ack(w, 'A', 0);
+    world_settle(w, 'A', SETTLE_REJECT, 0, 1, LAST);
     world_wait(w, 2 * WINDOW);
     w->manual_commit = false;
     world_turn(w);
@@ -310,7 +285,7 @@ STORY(isolation, lowering_the_credit_ends_no_pause, WITH(3, WINDOW)) {
     lend(w, 'A', CREDIT, LEND_KEEP);
     HOLDS('A', 1);
     ack(w, 'A', 0);
-    HOLDS('A', 1);
+    HOLDS('A', JOBS_HELD - 1);
 }
 
 STORY(isolation, a_paused_consumer_returns_credit_that_other_partitions_need, WITH(3, WINDOW)) {

@@ -1,11 +1,11 @@
 mailbox_world = declare_dependency(
-  link_with: static_library('mailbox_world', 'credit.c', 'world.c',
+  link_with: static_library('mailbox_world', 'credit.c', 'crew.c', 'world.c',
     include_directories: root, dependencies: [mailbox_contract, dep_criterion]),
   include_directories: include_directories('.'), dependencies: [mailbox_contract, dep_criterion])
 foreach name : ['basic', 'once', 'settle', 'dispatch', 'limits', 'deadletter', 'ranges', 'checkpoint', 'none',
   'state_size', 'schedule', 'jobs', 'roles', 'redelivered', 'deaths', 'death_routes', 'refused', 'mixed', 'clock', 'lanes', 'backup_pin', 'bulk', 'price', 'restore', 'steps',
   'merging', 'hung', 'isolation', 'readers', 'forecast', 'never_drops', 'drops', 'waits', 'service',
-  'ordered_keys', 'backoff', 'backlog', 'backlog_twins', 'removal', 'dedup', 'caches']
+  'ordered_keys', 'backoff', 'backlog', 'backlog_twins', 'removal', 'dedup', 'caches', 'crew']
   test('mailbox_' + name, executable('mailbox_' + name + '_test', name + '_test.c', dependencies: mailbox_world),
     suite: 'unit', timeout: 60)
 endforeach

@@ -164,9 +164,9 @@ static void check_answer(struct sim *s, const struct settlement_request *a, cons
                   "result TOO_LATE for the current token");
     if (result != SETTLE_DONE)
         return;
-    if (a->item.kind == SETTLE_ACK || a->item.kind == SETTLE_REJECT)
+    if (a->item.kind == SETTLE_ACK)
         cr_assert(over, "result DONE for an unsettled message");
-    else if (a->item.kind != SETTLE_EXTEND)
+    else if (a->item.kind != SETTLE_EXTEND) /* an outlier's reject only returns the message */
         cr_assert(over || newer, "result DONE, but the message was not returned");
 }
 

@@ -65,8 +65,8 @@ void notices_report(struct hosted_partition *h, const struct mailbox_effect *e) 
     }
     case NOTICE_REPLACED:
         shard_event(h->shard, LOG_WARN, EVENT_CONSUMER_REPLACED, h->name,
-                    "mailbox %s: the active consumer did not settle a message within the ack timeout; "
-                    "another one takes over",
+                    "mailbox %s: the active consumer did not settle a message within the ack timeout, "
+                    "or keeps failing; another one takes over",
                     h->name);
         break;
     }

@@ -1,0 +1,70 @@
+// SPDX-License-Identifier: Apache-2.0
+/* Decides what a failure costs its messages: an attempt, their life, or nothing if they are not to blame. */
+#include "mailbox/queue/backoff.h"
+#include "mailbox/queue/layer.h"
+
+struct failure {
+    struct queue *q;
+    struct consumer *c; /* NULL: an earlier leader has delivered the messages */
+    enum failure_kind kind;
+    int64_t due; /* as the program has asked; 0: it has not */
+    const struct reply_to *reply_to;
+};
+
+static void after_loss(const struct failure *f, struct range *r) {
+    bool is_orderly = f->kind == FAILED_BY_CLOSE;
+    if (isolation_lost(f->q, f->c, r, is_orderly)) {
+        retries_forget(f->q, r); /* so the next consumer is likely to get the messages first, and alone */
+        messages_requeue(f->q, *r, RETURN_RELEASED, f->due, f->reply_to);
+        return;
+    }
+    int64_t due = is_orderly && !f->due ? backoff_after_close(f->q, *r) : f->due;
+    messages_requeue(f->q, *r, RETURN_FAILED, due, f->reply_to);
+}
+
+/* May shorten the range. */
+static void count(const struct failure *f, struct range *r) {
+    struct queue *q = f->q;
+    if (q->health.excused.total)
+        ranges_clear(&q->health.excused, r->first, r->end);
+    switch (f->kind) {
+    case FAILED_BY_NACK:
+        retries_note(q, r, LANE_PROMPT);
+        messages_requeue(q, *r, RETURN_FAILED, f->due, f->reply_to);
+        break;
+    case FAILED_BY_REJECT:
+        dead_letters_start(q, r, DEAD_LETTER_REJECTED, f->reply_to);
+        break;
+    case FAILED_BY_RELEASE: {
+        int64_t due = backoff_after_refusal(q, r);
+        retries_note(q, r, LANE_PROMPT);
+        messages_requeue(q, *r, RETURN_RELEASED, due, f->reply_to);
+        break;
+    }
+    case FAILED_BY_TIMEOUT:
+        messages_requeue(q, *r, RETURN_FAILED, 0, f->reply_to);
+        break;
+    case FAILED_BY_CRASH:
+    case FAILED_BY_CLOSE:
+        after_loss(f, r);
+        break;
+    }
+}
+
+void attempts_fail(struct queue *q, struct range r, enum failure_kind kind, int64_t due,
+                   const struct reply_to *reply_to) {
+    const struct lease *l = state_of(&r) == MESSAGE_DELIVERED ? lease_of(&r) : NULL;
+    const struct failure f = {q, l ? l->consumer : NULL, kind, due, reply_to};
+    bool is_by_program = kind == FAILED_BY_NACK || kind == FAILED_BY_REJECT || kind == FAILED_BY_RELEASE;
+    for (uint64_t end = r.end; r.first < end; r.first = r.end) {
+        r.end = end;
+        if (l && health_excuses(l, &r)) {
+            health_note_excused(f.c, &r);
+            messages_requeue(q, r, RETURN_RELEASED, due, reply_to);
+        } else {
+            count(&f, &r);
+        }
+        if (f.c && is_by_program)
+            health_failed(f.c, r.end - r.first);
+    }
+}
