@@ -2,15 +2,16 @@
 /*
  * Keeps the order of dispatch by key, and of exclusive dispatch, among the messages that wait in the library.
  *
- * When the program nacks a message, its waiting successors are returned too: those of its key, or with
- * exclusive dispatch, of its partition. The cluster then sends them again behind that message. A proxy's
- * consumer keeps them, as the prefetch of an AMQP client would. A release keeps them too, so that a program
- * can browse.
+ * When the program nacks or releases a message, its waiting successors are returned too: those of its key, or
+ * with exclusive dispatch, of its partition. The cluster then sends them again behind that message. A proxy's
+ * consumer keeps them, as the prefetch of an AMQP client would.
  *
  * With dispatch by key, the threads of a worker run one callback for each key at a time. The runs of the
  * queue are split by key and stand in lines. A thread takes the oldest message whose key has no callback.
  * So that one key cannot use up the credit, the cluster keeps some for each thread that has no key. That ends
  * when the program keeps a job beyond its callback, because it may collect a batch of all its credit.
+ *
+ * A callback that outlasts its lease and the lease's renewals loses its key, so that the retry can run.
  */
 #include <stdlib.h>
 
@@ -24,6 +25,12 @@ struct key_line {          /* exists while its key has a run in the queue, or a 
     uint64_t key;
     struct run *runs;
     bool is_running; /* never set for the messages without a key */
+};
+
+struct key_job { /* a running callback whose message has a key */
+    struct key_job *prev, *next;
+    struct key_line *line; /* NULL: the callback has lost its key, and is not in consumer_lines.jobs */
+    mr_message *message;   /* counts as a use of its run, because the program may free the message early */
 };
 
 /* 0: the message has no key. */
@@ -43,7 +50,7 @@ static uint64_t split_by_key(struct run *r) {
     return key;
 }
 
-/* ---- after a nack ---- */
+/* ---- after a nack or release ---- */
 
 bool order_has_successors(const mr_message *m) {
     const mr_consumer *k = m->run->consumer;
@@ -124,17 +131,51 @@ struct run *order_next_run(mr_consumer *k) {
     return line ? line->runs : NULL;
 }
 
-struct key_line *order_begin_job(struct run *r) {
+struct key_job *order_begin_job(struct run *r) {
     if (!r->line->key)
         return NULL;
+    struct key_job *job = xmalloc(sizeof *job);
+    *job = (struct key_job){.line = r->line, .message = &r->messages[r->next_index]};
+    r->busy++;
+    DL_APPEND(r->consumer->lines.jobs, job);
     r->line->is_running = true;
     line_update(r->consumer, r->line);
-    return r->line;
+    return job;
 }
 
-void order_end_job(mr_consumer *k, struct key_line *line) {
-    line->is_running = false;
-    line_update(k, line);
+static void free_key(mr_consumer *k, struct key_job *job) {
+    DL_DELETE(k->lines.jobs, job);
+    job->line->is_running = false;
+    line_update(k, job->line);
+    job->line = NULL;
+}
+
+void order_end_job(mr_consumer *k, struct key_job *job) {
+    struct run *r = job->message->run;
+    if (job->line)
+        free_key(k, job);
+    if (run_unuse(r))
+        run_free(r); /* the thread still has a reference to the consumer */
+    free(job);
+}
+
+/* A successor may wait ahead of the retry, so the cluster must send the whole line again. That keeps the
+ * order only after the cluster has ended the lease. */
+void order_pass_hung_jobs(mr_consumer *k, usec_t now) {
+    for (struct key_job *job = k->lines.jobs, *next; job; job = next) {
+        mr_message *m = job->message;
+        next = job->next;
+        if (!job->line->runs || !lease_is_overdue(m, now))
+            continue;
+        if (m->lease.until) {
+            lease_confirm_end(m, now);
+            continue;
+        }
+        if (order_has_successors(m))
+            order_return_successors(m);
+        free_key(k, job);
+        consumer_notify(k);
+    }
 }
 
 /* ---- credit for the other keys ---- */

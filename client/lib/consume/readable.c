@@ -24,12 +24,21 @@ void consumer_update_fd(mr_consumer *k) {
     CHECK(rc == sizeof n);
 }
 
+/* A thread that takes a message wakes the next one. A worker's thread takes no message of a busy key, so it
+ * must not use up the wake-up of a thread in mr_consumer_next. */
+static void wake_takers(mr_consumer *k) {
+    if (!hands_out(k)) {
+        pthread_cond_broadcast(&k->available);
+        pthread_cond_broadcast(&k->lines.available);
+    } else if (k->queue) {
+        pthread_cond_signal(&k->available);
+        pthread_cond_signal(&k->lines.available);
+    }
+}
+
 void consumer_notify(mr_consumer *k) {
     pthread_cond_broadcast(&k->changed);
-    if (!hands_out(k))
-        pthread_cond_broadcast(&k->available);
-    else if (k->queue)
-        pthread_cond_signal(&k->available);                     /* that thread wakes the next one */
+    wake_takers(k);
     if (k->state == CONSUMER_ENDED && k->fd_set && k->readable) /* a proxy without room would not notice */
         k->readable(k->readable_ctx);
     consumer_update_fd(k);
@@ -61,7 +70,7 @@ void consumer_set_readable(mr_consumer *k, void (*readable)(void *ctx), void *ct
     consumer_notify(k);
 }
 
-static int next_locked(mr_consumer *k, usec_t deadline, struct key_line **job, mr_message **message,
+static int next_locked(mr_consumer *k, usec_t deadline, struct key_job **job, mr_message **message,
                        mr_error *error) {
     if (job && *job) {
         order_end_job(k, *job);
@@ -86,7 +95,7 @@ static int next_locked(mr_consumer *k, usec_t deadline, struct key_line **job, m
         order_note_idle_thread(k);
         credit_used_up(k);
         surplus_resume(k);
-        bool in_time = steady_wait(&k->available, &k->client->lock, deadline);
+        bool in_time = steady_wait(job ? &k->lines.available : &k->available, &k->client->lock, deadline);
         k->takers--;
         if (!in_time)
             return error_set(error, MR_ETIMEOUT, "no message arrived in time%s",
@@ -94,7 +103,7 @@ static int next_locked(mr_consumer *k, usec_t deadline, struct key_line **job, m
     }
 }
 
-int consumer_next(mr_consumer *k, int64_t timeout_ms, struct key_line **job, mr_message **message,
+int consumer_next(mr_consumer *k, int64_t timeout_ms, struct key_job **job, mr_message **message,
                   mr_error *error) {
     error_clear(error);
     if (argument_check(message, "message", error) != MR_OK)
@@ -112,8 +121,7 @@ int consumer_next(mr_consumer *k, int64_t timeout_ms, struct key_line **job, mr_
     client_lock(c);
     atomic_fetch_add(&k->refs, 1);
     code = next_locked(k, deadline, job, message, error);
-    if (k->queue)
-        pthread_cond_signal(&k->available);
+    wake_takers(k);
     consumer_update_fd(k);
     client_unlock(c);
     consumer_drop(k);

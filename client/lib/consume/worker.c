@@ -51,7 +51,7 @@ static void *worker_thread(void *arg) {
     mr_consumer *k = working_for = arg;
     mr_message *m;
     mr_error why;
-    struct key_line *job = NULL;
+    struct key_job *job = NULL;
     while (consumer_next(k, INT64_MAX, k->threads > 1 ? &job : NULL, &m, &why) == MR_OK)
         k->consume(k->ctx, k, m);
     if (why.code == MR_EFORKED)

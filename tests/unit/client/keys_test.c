@@ -43,7 +43,12 @@ static unsigned seen(const struct fake *f, int kind) {
     return offsets;
 }
 
-/* ---- after a nack ---- */
+static void release(mr_message *m) {
+    mr_release(m);
+    mr_message_free(m);
+}
+
+/* ---- after a nack or release ---- */
 
 STORY(keys, a_nack_returns_only_the_successors_of_its_key, BY_KEY) {
     mr_consumer *k = OPEN(.credit = 10);
@@ -92,14 +97,28 @@ STORY(keys, a_nack_without_a_key_returns_nothing, BY_KEY) {
     SCRIPT(f, cr_expect(!seen(f, MR_RELEASE) && !f->fetches));
 }
 
-STORY(keys, a_program_can_browse_by_releasing, BY_KEY) {
+STORY(keys, a_release_returns_the_successors_of_its_key, BY_KEY) {
+    mr_consumer *k = OPEN(.credit = 10);
+    deliver(f, 0, "aaba", 0);
+    release(take(k, 0));
+    finish(take(k, 2));
+    FAKE_WAIT(f, seen(f, MR_RELEASE) == 0x0b && f->fetches == 1 && f->credit == 10);
+    deliver(f, 0, "a", 1);
+    finish(take(k, 0));
+}
+
+STORY(keys, a_release_returns_the_partition_of_an_exclusive_consumer) {
+    mr_consumer *k = OPEN(.credit = 10);
+    deliver(f, 0, "ab-", 0);
+    release(take(k, 0));
+    FAKE_WAIT(f, seen(f, MR_RELEASE) == 0x07);
+}
+
+STORY(keys, a_program_can_browse_other_mailboxes_by_releasing, f->any_order = true) {
     mr_consumer *k = OPEN(.credit = 10);
     deliver(f, 0, "aaa", 0);
-    for (uint64_t i = 0; i < 3; i++) {
-        mr_message *m = take(k, i);
-        mr_release(m);
-        mr_message_free(m);
-    }
+    for (uint64_t i = 0; i < 3; i++)
+        release(take(k, i));
 }
 
 STORY(keys, a_trimmed_message_returns_its_successors, BY_KEY) {
@@ -196,4 +215,74 @@ STORY(keys, a_worker_can_collect_a_batch_of_one_key, BY_KEY) {
         cr_expect_eq(mr_message_offset(jobs.kept[i]), i);
         finish(jobs.kept[i]);
     }
+}
+
+static void collect_with_next(void *ctx, mr_consumer *k, mr_message *m) {
+    struct fake *f = ctx;
+    mr_message *batch[10] = {m};
+    for (unsigned i = 1; i < 10; i++) {
+        SCRIPT(f, jobs.began = i);
+        batch[i] = take(k, i);
+    }
+    for (unsigned i = 0; i < 10; i++)
+        finish(batch[i]);
+}
+
+/* The idle threads can take none of these messages, so each arrival must wake the callback. */
+STORY(keys, a_callback_can_collect_a_batch_of_its_key, BY_KEY) {
+    OPEN(.consume = collect_with_next, .ctx = f, .threads = 4, .credit = 10);
+    for (unsigned i = 0; i < 10; i++) {
+        FAKE_WAIT(f, jobs.began == i);
+        deliver(f, i, "a", 0);
+    }
+    FAKE_WAIT(f, seen(f, MR_ACK) == 0x3ff);
+}
+
+/* ---- a job that hangs ---- */
+
+#define LONG_LEASE f->ack_timeout_us = 3600 * USEC_S
+
+/* The program shortens the lease, so that only this job's lease ends. */
+static void hang_once(void *ctx, mr_consumer *k, mr_message *m) {
+    struct fake *f = ctx;
+    unsigned bit = 1u << mr_message_offset(m);
+    if (bit == 0x01 && !mr_message_redelivered(m)) {
+        mr_settle(m, MR_EXTEND, 1, PATIENCE_MS, NULL);
+        SCRIPT(f, jobs.fails = bit);
+        FAKE_WAIT(f, jobs.may_end);
+        mr_message_free(m);
+        return;
+    }
+    SCRIPT(f, jobs.began |= bit);
+    finish(m);
+}
+
+static size_t last_extensions(const struct fake *f) {
+    size_t count = 0;
+    for (const struct fake_settle *s = f->settles; s < f->settles + f->settles_count; s++)
+        count += s->kind == MR_EXTEND && s->delay_us == 1;
+    return count;
+}
+
+STORY(keys, a_hung_job_loses_its_key_when_the_cluster_has_ended_its_lease, BY_KEY, LONG_LEASE) {
+    OPEN(.consume = hang_once, .ctx = f, .threads = 4, .credit = 10, .renew_ms = MR_RENEW_NEVER);
+    deliver(f, 0, "aa", 0);
+    FAKE_WAIT(f, last_extensions(f) >= 2);
+    SCRIPT(f, cr_expect(!jobs.began && !seen(f, MR_RELEASE)); f->settle_result = MR_SETTLE_TOO_LATE);
+    FAKE_WAIT(f, seen(f, MR_RELEASE) == 0x02 && f->fetches == 1 && f->credit == 10);
+    SCRIPT(f, cr_expect(!jobs.began); f->settle_result = MR_SETTLE_DONE);
+    deliver(f, 0, "aa", 1);
+    FAKE_WAIT(f, seen(f, MR_ACK) == 0x03);
+    SCRIPT(f, jobs.may_end = ~0u);
+}
+
+STORY(keys, a_job_that_may_still_be_renewed_keeps_its_key_without_a_lease, BY_KEY, LONG_LEASE,
+      f->settle_result = MR_SETTLE_TOO_LATE) {
+    OPEN(.consume = hang_once, .ctx = f, .threads = 4, .credit = 10);
+    deliver(f, 0, "a", 0);
+    FAKE_WAIT(f, jobs.fails);
+    deliver(f, 0, "a", 1);
+    usec_t several_ticks = clock_now() + 1200 * USEC_MS;
+    FAKE_WAIT(f, clock_now() > several_ticks);
+    SCRIPT(f, cr_expect(!jobs.began && !seen(f, MR_RELEASE)); jobs.may_end = ~0u);
 }
