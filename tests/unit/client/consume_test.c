@@ -125,6 +125,33 @@ STORY(consume, credit_is_limited_to_100_if_the_program_settles_nothing) {
         mr_message_free(held[i]);
 }
 
+/* Settles 2,000 messages at once, and returns the credit that this has earned. Each `period`th is acked. */
+static uint32_t credit_after(struct fake *f, mr_client *client, int kind, int period) {
+    mr_consumer *k = open_consumer(client, 0);
+    fake_deliver(f, &(struct fake_delivery){.first_offset = 0, .count = 2000});
+    for (int i = 1; i <= 2000; i++) {
+        mr_message *m = next(k);
+        mr_settle_async(m, period && i % period == 0 ? MR_ACK : kind, 0, NULL, NULL, NULL);
+        mr_message_free(m);
+    }
+    cr_assert(mr_consumer_flush(k, 30000, NULL) == MR_OK);
+    uint32_t credit;
+    SCRIPT(f, credit = f->credit);
+    return credit;
+}
+
+STORY(consume, nacks_alone_do_not_raise_the_credit_above_100, f->any_order = true) {
+    cr_expect_leq(credit_after(f, client, MR_NACK, 0), 100);
+}
+
+STORY(consume, rejects_raise_the_credit, f->any_order = true) {
+    cr_expect_gt(credit_after(f, client, MR_REJECT, 0), 100);
+}
+
+STORY(consume, a_few_acks_among_nacks_raise_the_credit, f->any_order = true) {
+    cr_expect_gt(credit_after(f, client, MR_NACK, 20), 100);
+}
+
 static void receive_slowly(struct fake *f) {
     mr_client *client = fake_client(f, 5000);
     mr_consumer *k = open_consumer(client, 0);
