@@ -56,6 +56,10 @@ void notices_direct(mr_client *c, mr_notice notice, void *ctx) {
     c->core->notice_ctx = ctx;
 }
 
+bool notices_are_wanted(const mr_client *c) {
+    return c->core->notice != NULL;
+}
+
 bool notices_have_room(const mr_client *c) {
     return c->core->notice && c->core->callbacks_pushed - c->core->callbacks_done < NOTICES_QUEUED_MAX;
 }

@@ -144,6 +144,64 @@ STORY(worker, the_end_of_a_consumer_is_reported_after_its_jobs) {
     cr_assert(jobs.ended_with == MR_ENOTFOUND && jobs.began_at_end == 2);
 }
 
+/* ---- a worker that no callback would tell of its end ---- */
+
+static void delete_mailbox(struct fake *f, mr_consumer *k) {
+    SCRIPT(f, f->missing = true);
+    fake_consumer_end(f, MR_ENOTFOUND, "the mailbox was deleted");
+    FAKE_WAIT(f, mr_consumer_error(k, NULL) == MR_ENOTFOUND);
+}
+
+STORY(rejoin, the_new_mailbox_hears_of_no_old_delivery, ANY_ORDER) {
+    mr_consumer *k = OPEN(.consume = job, .ctx = f, .threads = 2);
+    DELIVER(0, .count = 3);
+    FAKE_WAIT(f, jobs.began == 2);
+    delete_mailbox(f, k);
+    FAKE_WAIT(f, f->subscribes >= 3);
+    SCRIPT(f, f->missing = false, f->mailbox_id++);
+    FAKE_WAIT(f, mr_consumer_error(k, NULL) == MR_OK);
+    SCRIPT(f, cr_expect(!f->subscribed_id && !f->held_count); jobs.may_end = true);
+    DELIVER(7, .count = 1);
+    FAKE_WAIT(f, jobs.acked == 1);
+    cr_assert(mr_consumer_close(k, PATIENCE_MS, NULL) == MR_OK);
+    cr_expect(jobs.began == 3 && f->settles_count == 1 && seen(f, MR_ACK, 7));
+}
+
+STORY(rejoin, a_waiting_worker_finishes_its_jobs_and_closes, ANY_ORDER) {
+    mr_consumer *k = OPEN(.consume = job, .ctx = f, .threads = 1);
+    DELIVER(0, .count = 2);
+    FAKE_WAIT(f, jobs.began == 1);
+    delete_mailbox(f, k);
+    SCRIPT(f, jobs.may_end = true);
+    cr_assert(mr_consumer_flush(k, PATIENCE_MS, NULL) == MR_OK);
+    cr_assert(mr_consumer_close(k, PATIENCE_MS, NULL) == MR_OK);
+    cr_expect(jobs.began == 1 && !jobs.acked && !f->settles_count);
+}
+
+STORY(rejoin, a_waiting_worker_outlasts_other_refusals) {
+    mr_consumer *k = OPEN(.consume = job, .ctx = f);
+    SCRIPT(f, f->ignore_subscribes = true);
+    fake_consumer_end(f, MR_ENOTFOUND, "the mailbox was deleted");
+    FAKE_WAIT(f, f->subscribes == 2);
+    SCRIPT(f, f->ignore_subscribes = false);
+    fake_consumer_end(f, MR_EDENIED, "no right");
+    FAKE_WAIT(f, f->subscribes == 3 && mr_consumer_error(k, NULL) == MR_OK);
+}
+
+STORY(rejoin, a_revoked_right_still_ends_the_worker) {
+    mr_consumer *k = OPEN(.consume = job, .ctx = f);
+    mr_message *m;
+    fake_consumer_end(f, MR_EDENIED, "no right");
+    cr_expect(mr_consumer_next(k, PATIENCE_MS, &m, NULL) == MR_EDENIED);
+}
+
+STORY(rejoin, a_reader_ends) {
+    mr_consumer *k = OPEN(.consume = job, .ctx = f, .flags = MR_CONSUMER_READER);
+    mr_message *m;
+    delete_mailbox(f, k);
+    cr_expect(mr_consumer_next(k, 0, &m, NULL) == MR_ENOTFOUND);
+}
+
 STORY(worker, invalid_options_are_refused) {
     const mr_consumer_options wrong[] = {{sizeof *wrong, .threads = MR_THREADS_MAX + 1},
                                          {sizeof *wrong, .renew_ms = -2},
