@@ -510,3 +510,31 @@ STORY(readers, a_replay_leaves_bytes_for_other_consumers) {
     consumer_ready(&table, consumer(2, 10), 0, 5, SMALL);
     cr_assert_str_eq(pump(), "c2 p0 +5, ");
 }
+
+/* Returns the partition that has got the consumer's only credit, after one job of that partition. */
+static uint32_t do_next_job(struct consumer *c, uint64_t offset, usec_t *now) {
+    enum { SUCCEEDS = 2 };
+    const struct unacked_range job = run(offset, 1);
+    uint32_t p = 0;
+    for (uint32_t i = 0; i < PARTITIONS; i++)
+        consumer_ready(&table, c, i, 100, SMALL);
+    pump();
+    while (!c->parts[p].lent)
+        p++;
+    cr_assert(consumer_delivered(&table, c, p, &job, SMALL));
+    consumer_measure(c, MEASURED_DELIVERY, p, &job, *now);
+    *now += p == SUCCEEDS ? 100 * USEC_MS : USEC_S;
+    consumer_measure(c, p == SUCCEEDS ? MEASURED_ACK : MEASURED_FAILURE, p, &job, *now);
+    consumer_settled(&table, c, p, &job);
+    return p;
+}
+
+STORY(consumers, partitions_that_fail_slowly_get_half_of_the_time) {
+    struct consumer *c = consumer(1, 1);
+    unsigned jobs[PARTITIONS] = {0};
+    usec_t now = USEC_S;
+    for (uint64_t offset = 0; now < 61 * USEC_S; offset++)
+        jobs[do_next_job(c, offset, &now)]++;
+    cr_expect(jobs[2] >= 250 && jobs[2] <= 350, "%u successes", jobs[2]);
+    cr_expect(jobs[0] >= 8 && jobs[1] >= 8 && jobs[3] >= 8);
+}
