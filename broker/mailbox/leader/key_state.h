@@ -19,7 +19,7 @@ struct key_extra {           /* what only some keys need */
     int64_t stalled_since;   /* log time; 0: it is not stalled */
     int64_t spared_at;       /* log time at which it last got a spare place */
     uint32_t spare;          /* so many of its returning messages take no place */
-    uint32_t retry_after;    /* with spare places: so many first deliveries may pass its retries */
+    uint32_t retry_after;    /* so many more first deliveries may pass its retries */
     bool
         passes_retries; /* its next message is the first of its queue, although `returned` has earlier ones */
     uint32_t failures;  /* since its last success, or spare place */

@@ -7,7 +7,8 @@
  *
  * Poison jobs look like an outage until another job of their key succeeds. So a stalled key gets a spare
  * place now and then, ever more rarely. After a success, its failing jobs take no places. While a key has
- * spare places, its other jobs pass its retries. A limit of 1 promises order, and has no spare places.
+ * spare places, its other jobs pass its retries, as do the messages without a key. A limit of 1 promises
+ * order, and has no spare places.
  */
 #include <utlist.h>
 
@@ -55,18 +56,25 @@ static uint64_t begun_jobs(const struct key *k) {
     return (uint64_t)k->delivered + k->returning + k->extra->returned.total;
 }
 
-static void review_spares(const struct queue *q, struct key *k) {
+static bool may_pass_retries(const struct queue *q, const struct key *k) {
+    const struct key_extra *x = k->extra;
+    if (!x->returned.total || key_queue_first(&k->queue) == UINT64_MAX)
+        return false;
+    if (!k->hash)
+        return ranges_has(&q->retries.lanes, ranges_from(&x->returned, 0)->first);
+    return x->spare && begun_jobs(k) < (uint64_t)q->keys.limit + x->spare;
+}
+
+void key_review_retries(const struct queue *q, struct key *k) {
     struct key_extra *x = k->extra;
+    if (!x)
+        return;
     if (!has_spares(q))
         x->spare = x->failures = 0;
-    bool may_begin_job =
-        key_queue_first(&k->queue) != UINT64_MAX && begun_jobs(k) < (uint64_t)q->keys.limit + x->spare;
-    x->passes_retries = x->spare && x->retry_after && may_begin_job;
+    x->passes_retries = x->retry_after && may_pass_retries(q, k);
 }
 
 void key_review_stall(struct queue *q, struct key *k) {
-    if (k->extra)
-        review_spares(q, k);
     if (!k->waiting)
         set_stalled(q, k, false);
     else if (q->keys.limit && are_all_places_failing(q, k))

@@ -64,7 +64,7 @@ void crew_publish(struct crew *c, unsigned count, unsigned keys, struct conduct 
         char key[16];
         size_t size = (size_t)snprintf(key, sizeof key, "k%u", keys ? i % keys : c->jobs_count);
         c->jobs[c->jobs_count] = each;
-        cr_assert(batch_add(&b, key, size, NULL, 0, "", 0) == ERR_OK);
+        cr_assert(batch_add(&b, key, keys == NO_KEY ? 0 : size, NULL, 0, "", 0) == ERR_OK);
     }
     c->good_jobs += each.deed == ACKS ? count : 0;
     batch_finish(&b, &(struct producer_id){{'c'}}, ++c->w->sequence, 0, 0, 0);

@@ -44,6 +44,7 @@ void crew_close(struct crew *c); /* with its world */
 struct worker *crew_hire(struct crew *c, const struct worker *plan);
 #define HIRE(c, ...) crew_hire(c, &(struct worker){__VA_ARGS__})
 /* keys: the jobs have so many keys in turn; 0: each has its own. */
+enum { NO_KEY = INT32_MAX };
 void crew_publish(struct crew *c, unsigned count, unsigned keys, struct conduct each);
 void crew_work(struct crew *c, usec_t time);
 /* Works until all jobs that can succeed are done. False: that takes longer than the limit. */

@@ -143,6 +143,16 @@ Test(crew, slow_retries_get_about_half_of_the_time) {
     }
 }
 
+Test(crew, jobs_without_a_key_pass_retries_too) {
+    struct crew *c = crew_with((struct mailbox_settings){.ordered_keys = true}, 0);
+    HIRE(c, .threads = 4);
+    crew_publish(c, 100, NO_KEY, JOB(NACKS, 2000));
+    crew_work(c, 70 * USEC_S);
+    crew_publish(c, 200, NO_KEY, JOB(ACKS, 20));
+    cr_expect(crew_finishes(c, 45 * USEC_S), "%u done", c->good_done);
+    crew_close(c);
+}
+
 Test(crew, neither_a_backlog_nor_other_retries_starve_a_retry) {
     for (size_t mode = 0; mode < UNORDERED_MODES; mode++) {
         struct crew *c = crew_with(modes[mode], 0);
