@@ -64,8 +64,8 @@ static struct note note_of(const struct setting *row, const struct mailbox_setti
         return note_if(s->dispatch == DISPATCH_KEY && s->partitions > 1 && s->route != ROUTE_KEY,
                        "without route key, a key keeps its order only within each partition", row->update);
     case SETTINGS_KEY_LIMIT:
-        return note_if(!s->max_deliveries && !s->ordered_keys,
-                       "without max-deliveries, that many poison messages stop their key", 0);
+        return note_if(s->key_limit == 1 && !s->max_deliveries && !s->ordered_keys,
+                       "without max-deliveries, a poison message stops its key", 0);
     case SETTINGS_MAX_MESSAGES:
         return note_if(s->limit_ready, "counts only ready messages", 0);
     case SETTINGS_MAX_BYTES:
