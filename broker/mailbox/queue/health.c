@@ -103,8 +103,16 @@ static void update(struct consumer *c) {
     level_leads(q);
 }
 
+static uint32_t recent_false_starts(const struct queue *q) {
+    bool is_recent = q->dispatcher->now - q->health.false_start_at < FALSE_STARTS_US;
+    return is_recent ? q->health.false_starts : 0;
+}
+
+/* A newcomer stands for its predecessors only while they keep failing. It may just have had no job yet. */
 uint32_t health_failures_shown(const struct consumer *c) {
-    return c->health.state == IS_OUTLIER ? MAX(c->health.row.length, 1) : 0;
+    if (c->health.state != IS_OUTLIER)
+        return 0;
+    return c->health.row.length ? c->health.row.length : recent_false_starts(c->queue);
 }
 
 /* A gateway skips the consumers that it knows to be hung. */
@@ -274,11 +282,6 @@ void health_attached(struct consumer *c, bool known) {
     else if (health_is_hung(c))
         report(c, HEALTH_HUNG);
     level_leads(c->queue);
-}
-
-static uint32_t recent_false_starts(const struct queue *q) {
-    bool is_recent = q->dispatcher->now - q->health.false_start_at < FALSE_STARTS_US;
-    return is_recent ? q->health.false_starts : 0;
 }
 
 void health_joined(struct consumer *c) {
