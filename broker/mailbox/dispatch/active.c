@@ -61,7 +61,7 @@ bool active_pass_on(struct queue *q) {
 
 static void skip_resting(struct queue *q) {
     const struct consumer *next = q->attached->health.rests ? standby(q) : NULL;
-    if (!next || health_rule(next)->rank)
+    if (!next || health_rule(next)->rank >= health_rule(q->attached)->rank)
         return;
     if (q->attached->choice)
         effect_notice(q->dispatcher, NOTICE_REPLACED, 0);

@@ -278,7 +278,7 @@ bool probes_take_retry(struct queue *q, struct job job) {
 
 static struct consumer *taker_of_last_retry(const struct queue *q) {
     for (struct consumer *c = q->health.unwell; c; c = c->health.next) {
-        bool is_free = c->health.state == IS_FAILING || (c->health.state == IS_HUNG && !c->unsettled);
+        bool is_free = c->health.state == IS_HUNG && !c->unsettled;
         if (is_free && consumer_eligible(c) && credit_allows(c, 1))
             return c;
     }

@@ -28,6 +28,7 @@ struct consumer_health {
     enum health_state state; /* follows from the next three members, and from the colleagues' states */
     bool offered_credit, lease_ran_out;
     struct failure_row row;
+    bool is_failer;    /* its row is unusual, and it is not hung */
     bool rests;        /* exclusive dispatch: it is demoted, as of the last dispatch */
     bool has_acked;    /* ever */
     bool has_given_up; /* it counts in queue_health.false_starts */
@@ -39,7 +40,7 @@ struct consumer_health {
 
 struct queue_health {
     struct consumer *unwell; /* those that are neither healthy nor untried */
-    int healthy_count, excused_count;
+    int healthy_count, excused_count, failers_count;
     struct ranges excused; /* their last failure has not counted. value.a: the seat of that consumer */
     uint32_t usual_row;    /* the longest recent row that an ack has ended, in 1/256 */
     usec_t acked_at;

@@ -26,12 +26,12 @@ static enum health_state state_by_facts(const struct consumer *c) {
         return IS_UNTRIED;
     if (h->row.is_unusual && beside_healthy)
         return IS_OUTLIER;
+    if (h->lease_ran_out)
+        return beside_healthy || c->queue->health.failers_count ? IS_DEMOTED : IS_HUNG;
     if (h->row.is_unusual && h->row.lead >= AHEAD_LEAD && !MUTATED(fast_failer_unchecked))
         return h->row.is_own_fault ? IS_OUTLIER : IS_AHEAD;
     if (h->row.is_unusual)
         return IS_FAILING;
-    if (h->lease_ran_out)
-        return beside_healthy ? IS_DEMOTED : IS_HUNG;
     return h->offered_credit ? IS_HEALTHY : IS_UNTRIED;
 }
 
@@ -64,14 +64,19 @@ static void update_unwell(struct queue *q) {
         set_state(c, state_by_facts(c));
 }
 
+/* A consumer that hangs or is lost fails nothing more, so all others would stay ahead of it. */
+static bool sets_pace(const struct consumer *c) {
+    return c->health.is_failer && !consumer_is_lost(c);
+}
+
 /* Without a healthy consumer, leads count from the consumer that fails most slowly. That one has none. */
 static void level_leads(struct queue *q) {
     uint32_t least = LEAD_MAX;
     bool are_all_at_fault = true;
-    if (q->health.healthy_count)
+    if (q->health.healthy_count || !q->health.failers_count)
         return;
     for (const struct consumer *c = q->health.unwell; c && least; c = c->health.next) {
-        if (consumer_is_lost(c))
+        if (!sets_pace(c))
             continue;
         least = MIN(least, c->health.row.lead);
         are_all_at_fault &= c->health.row.is_own_fault;
@@ -80,7 +85,7 @@ static void level_leads(struct queue *q) {
         return;
     for (struct consumer *c = q->health.unwell; c; c = c->health.next) {
         struct failure_row *row = &c->health.row;
-        if (consumer_is_lost(c))
+        if (!sets_pace(c))
             continue;
         row->is_own_fault &= !are_all_at_fault;
         if (!row->is_own_fault)
@@ -92,12 +97,17 @@ static void level_leads(struct queue *q) {
 /* Follows each change of a consumer's facts. */
 static void update(struct consumer *c) {
     struct queue *q = c->queue;
-    bool had_healthy = q->health.healthy_count;
+    bool had_healthy = q->health.healthy_count, had_failers = q->health.failers_count;
+    bool is_failer = c->health.row.is_unusual && !health_is_hung(c);
+    q->health.failers_count += is_failer - c->health.is_failer;
+    c->health.is_failer = is_failer;
     set_state(c, state_by_facts(c));
     if (had_healthy != (q->health.healthy_count > 0)) {
         /* An outage has ended, or a mended consumer is needed now. */
         for (struct consumer *other = q->health.unwell; other; other = other->health.next)
             other->health.row.probe_due = 0;
+        update_unwell(q);
+    } else if (had_failers != (q->health.failers_count > 0)) {
         update_unwell(q);
     }
     level_leads(q);

@@ -5,7 +5,7 @@
  *   untried   it has offered no credit yet, or is passive and asks for each message
  *   healthy   however busy it is, and also during the grace after its loss
  *   hung      one of its leases has run out, and its program has settled nothing since
- *   demoted   hung, beside a healthy consumer
+ *   demoted   hung, beside a consumer that is healthy, or at least fails its jobs
  *   failing   it has failed an unusual row of messages, and has acked none since
  *   outlier   failing, beside a healthy consumer. Or a colleague has done a job that it failed, and a
  *             consumer is left of which that is not known
@@ -43,11 +43,11 @@ static const struct health_rule health_rules[] = {
     /*              rank  in turn    probes  excused */
     [IS_UNTRIED] = {0,    GETS_ALL,  false,  false},
     [IS_HEALTHY] = {0,    GETS_ALL,  false,  false},
-    [IS_HUNG]    = {1,    GETS_ALL,  false,  false},
     [IS_FAILING] = {1,    GETS_ALL,  false,  false},
-    [IS_DEMOTED] = {1,    GETS_NEW,  true,   false},
-    [IS_AHEAD]   = {2,    GETS_NEW,  true,   true},
-    [IS_OUTLIER] = {2,    GETS_NONE, true,   true}};
+    [IS_HUNG]    = {2,    GETS_ALL,  false,  false},
+    [IS_DEMOTED] = {2,    GETS_NEW,  true,   false},
+    [IS_AHEAD]   = {3,    GETS_NEW,  true,   true},
+    [IS_OUTLIER] = {3,    GETS_NONE, true,   true}};
 /* clang-format on */
 
 static inline const struct health_rule *health_rule(const struct consumer *c) {

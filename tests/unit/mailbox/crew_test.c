@@ -94,6 +94,24 @@ Test(crew, bad_jobs_hide_no_broken_worker) {
     }
 }
 
+Test(crew, a_hung_worker_holds_up_no_worker_that_has_met_bad_jobs) {
+    for (size_t mode = 0; mode < COUNT(modes); mode++) {
+        struct mailbox_settings s = modes[mode];
+        s.max_deliveries = 3;
+        s.ack_timeout = 2 * USEC_S;
+        s.aside = true;
+        struct crew *c = crew_open(WORLD(.level = RELEASE_LEVEL, .settings = s));
+        HIRE(c, .fault = JOB(NACKS, 1000000));
+        HIRE(c, .threads = 2);
+        crew_publish(c, 40, 0, JOB(NACKS, 50));
+        crew_work(c, 10 * USEC_S);
+        cr_expect(eq(u64, given_up(c), 40), "mode %zu", mode);
+        crew_publish(c, 20, 0, JOB(ACKS, 10));
+        cr_expect(crew_finishes(c, s.ack_timeout + USEC_S), "mode %zu", mode);
+        crew_close(c);
+    }
+}
+
 Test(crew, jobs_that_fail_everywhere_are_given_up) {
     for (size_t mode = 0; mode < COUNT(modes); mode++) {
         for (enum deed deed = NACKS; deed <= REJECTS; deed++) {
