@@ -52,6 +52,7 @@ from .excuses import (FAILING_FROM, LEAVERS_FOR_DISTRUST, ends_job, first_risk_t
 from .history import NEVER
 from .troubles import time_limit_s
 
+AHEAD_FROM = 8  # further failures, while all workers fail
 SHOWN = 3  # pieces of evidence for each rule
 TURN_S = 0.05  # a leader counts a delay from the start of the turn that reads the request
 
@@ -331,9 +332,13 @@ def good_jobs_finish_in_time(history):
 
 
 def good_jobs_are_not_given_up(history):
-    """Each partition must first see a worker reject a few jobs, or a few workers crash."""
+    """Each partition must first see a worker reject a few jobs, or a few workers crash.
+
+    Where bad jobs make the healthy workers fail too, a broken one stands out later.
+    """
     broken, unstaffed = history.plan.broken_workers, times_without_healthy_worker(history)
-    allowed = {'rejected': FAILING_FROM * broken.count('reject'),
+    first_rejects = FAILING_FROM + (0 if all(job.is_good for job in history.plan.jobs) else AHEAD_FROM)
+    allowed = {'rejected': first_rejects * broken.count('reject'),
                'max-deliveries': LEAVERS_FOR_DISTRUST * broken.count('crash')}
     given_up = defaultdict(list)
     for job in history.dead.keys() & good_jobs(history):

@@ -6,6 +6,7 @@ A worker that crashes is started again. The good jobs have a time limit, so thes
 """
 
 import random
+from collections import Counter
 
 from .drawing import AMQP_STYLES, DEFAULT_TIMEOUT_S, SHORT_TIMEOUT_S, Job, Plan, Seed, jobs_at_once
 
@@ -14,7 +15,7 @@ MODES = [dict(), dict(dispatch='least-loaded'), dict(dispatch='key'), dict(dispa
 GOOD_JOBS, GOOD_KEYS, GOOD_MS = 150, 20, 10
 SLOW_FAILURE_MS = 400
 SLOW_JOBS_PER_THREAD = 10
-SLACK_S = 5
+SLACK_S, ROUND_TRIP_MS = 5, 20
 CRASHING_JOB_S = 6  # three crashes isolate a job; each costs a restart, and the second that a lost consumer is awaited
 
 
@@ -61,8 +62,15 @@ def draw(seed):
 
 
 def time_limit_s(plan):
-    """For a good job, from its receipt. Each job runs once, and retries take as long again."""
-    first_runs_s = sum(job.ms for job in plan.jobs) / 1000 / jobs_at_once(plan, GOOD_KEYS)
+    """For a good job, from its receipt. Each job runs once, and retries take as long again.
+
+    Where the jobs of a key wait for each other, each may find a prefetch full of slow jobs.
+    """
+    first_runs_s = sum(job.ms + ROUND_TRIP_MS for job in plan.jobs) / 1000 / jobs_at_once(plan, GOOD_KEYS)
     crashes_s = CRASHING_JOB_S * sum(job.action == 'crash' for job in plan.jobs)
     hangs_s = plan.ack_timeout_s * plan.broken_workers.count('hang')
-    return 2 * first_runs_s + crashes_s + hangs_s + SLACK_S
+    places = 1 if plan.ordered_keys else plan.key_limit
+    longest_line = max(Counter(job.key for job in plan.jobs).values())
+    prefetched = max(2, plan.credit / max(plan.threads, 1))
+    lines_s = longest_line / places * prefetched * max(job.ms for job in plan.jobs) / 1000 if places else 0
+    return 2 * first_runs_s + lines_s + crashes_s + hangs_s + SLACK_S
