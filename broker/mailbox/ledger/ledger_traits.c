@@ -9,6 +9,7 @@
 #include "base/check.h"
 #include "base/minmax.h"
 #include "base/xalloc.h"
+#include "mailbox/ledger/key_hash.h"
 #include "mailbox/ledger/ledger.h"
 #include "proto/batch_body.h"
 
@@ -97,13 +98,11 @@ static void traits_of(const struct ledger *l, const struct batch_header *h, cons
                       usec_t older, uint32_t out[TRAITS]) {
     struct batch_attributes a = {0};
     uint32_t highest = l->settings.priorities ? l->settings.priorities - 1 : 0;
-    bool keyed = ledger_by_key(l) && m->key.size;
-    uint32_t hash = keyed ? (uint32_t)batch_key_hash(m->key.data, m->key.size) : 0;
     if (h->version != BATCH_VERSION)
         attributes_read(m->attributes, &a);
     if (a.ttl > 0)
         a.ttl = a.ttl > older ? a.ttl - older : ATTRIBUTE_TTL_OVER;
-    out[TRAIT_KEY] = keyed && !hash ? 1 : hash;
+    out[TRAIT_KEY] = ledger_by_key(l) ? message_key_hash(m) : 0;
     out[TRAIT_PRIORITY] = MIN(a.priority, highest);
     out[TRAIT_TTL_LOW] = (uint32_t)a.ttl;
     out[TRAIT_TTL_HIGH] = (uint32_t)((uint64_t)a.ttl >> 32);

@@ -18,6 +18,9 @@ bool limits_by_queue(const struct mailbox_settings *s);
  * known yet. */
 enum err limits_fit_without_drops(const struct dispatcher *d, const struct proposal *batch);
 struct amount limits_queue_amount(const struct queue *q);
+struct amount limits_of_partition(const struct dispatcher *d); /* a member of 0: no limit */
+struct amount limits_used(const struct dispatcher *d);         /* of these, also by batches in flight */
+struct amount limits_scheduled(const struct dispatcher *d);    /* the part of that in the schedule */
 /* The part of the ledger's bytes that max-bytes leaves out, in the fullest queue. 0: not known yet. */
 uint64_t limits_uncounted_bytes(const struct dispatcher *d);
 uint64_t limits_replayed(const struct dispatcher *d); /* the same for the messages of replays */

@@ -231,8 +231,15 @@ static const char *advise_on_stopped(struct explain *x, const char *node) {
                info_arguments(x->info, node, ""), info_arguments(x->info, x->mailbox->name, ""));
 }
 
-static const char PARTLY_FULL[] = "full. Messages without a key or id go to others if they can; those that a "
-                                  "key or id sends here are refused, and dead letters wait";
+static const char *describe_full(struct explain *x, const char *which, uint32_t count) {
+    const char *text = state_row(STATE_MAILBOX_FULL)->summary;
+    if (count != x->mailbox->partitions_count)
+        text = "full. Messages without a key or id go to others if they can; those that a key or id sends "
+               "here are refused, and dead letters wait";
+    bool has_reserve = internal_in_force(x->mailbox->declared).key_limit;
+    return fmt(x, "%s: %s%s", which, text,
+               has_reserve ? ". Only keys with short queues get the last tenth of the limit" : "");
+}
 
 static void explain_partitions(struct explain *x, const char *code, const struct partition_status *p,
                                uint32_t count) {
@@ -292,7 +299,7 @@ static void explain_partitions(struct explain *x, const char *code, const struct
                      "policy list')",
                      x->mailbox->declared->operator_policy);
     } else if (state_is(code, STATE_MAILBOX_FULL)) {
-        text = fmt(x, "%s: %s", which, count == x->mailbox->partitions_count ? plain.summary : PARTLY_FULL);
+        text = describe_full(x, which, count);
         advice = fmt(x, "Let the consumers catch up, or raise the limit with %s",
                      raising(x, s->max_messages ? MR_UPDATE_MAX_MESSAGES : MR_UPDATE_MAX_BYTES));
     } else if (!state_is(code, STATE_NO_LEADER)) {

@@ -56,7 +56,7 @@ void reroute_note_refusal(struct batch *b, const Mr__Refused *r) {
     bool was_forwarded = r->code != ERR_TIMEOUT && r->reason != REASON_PARTITION_DOWN;
     if (was_forwarded)
         b->unclear = r->code != ERR_FULL && r->code != ERR_OUT_OF_ORDER;
-    if (r->code != ERR_FULL || m->partitions_count == 1)
+    if (r->code != ERR_FULL || m->partitions_count == 1 || b->has_long_key)
         return;
     m->limited = true; /* the limit may be newer than the last Loads */
     p->spare_messages = p->spare_bytes = 0;

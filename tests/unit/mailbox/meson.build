@@ -5,7 +5,7 @@ mailbox_world = declare_dependency(
 foreach name : ['basic', 'once', 'settle', 'dispatch', 'limits', 'deadletter', 'ranges', 'checkpoint', 'none',
   'state_size', 'schedule', 'jobs', 'roles', 'redelivered', 'deaths', 'death_routes', 'refused', 'mixed', 'clock', 'lanes', 'backup_pin', 'bulk', 'price', 'restore', 'steps',
   'merging', 'hung', 'isolation', 'readers', 'forecast', 'never_drops', 'drops', 'waits', 'service',
-  'ordered_keys', 'backoff', 'backlog', 'backlog_twins', 'removal', 'dedup', 'caches', 'crew']
+  'ordered_keys', 'backoff', 'backlog', 'backlog_twins', 'removal', 'dedup', 'caches', 'key_reserve', 'crew']
   test('mailbox_' + name, executable('mailbox_' + name + '_test', name + '_test.c', dependencies: mailbox_world),
     suite: 'unit', timeout: 60)
 endforeach

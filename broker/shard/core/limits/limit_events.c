@@ -16,6 +16,9 @@ void limit_events_refused(struct hosted_partition *h, const struct mailbox_effec
     else if (e->refused.reason == REASON_MUCH_WAITING)
         shard_event(h->shard, LOG_WARN, EVENT_MAILBOX_FULL, h->name, "publishers of mailbox %s wait: %s",
                     h->name, e->refused.text);
+    else if (e->refused.reason == REASON_LONG_KEY)
+        shard_event(h->shard, LOG_WARN, EVENT_MAILBOX_FULL, h->name,
+                    "mailbox %s is nearly full: publishes are refused for keys with long queues", h->name);
     else if (e->refused.code == ERR_FULL && h->settings.overflow == OVERFLOW_DROP_OLDEST)
         shard_event(h->shard, LOG_WARN, EVENT_MAILBOX_FULL, h->name,
                     "mailbox %s is full: it drops its oldest messages", h->name);
