@@ -22,6 +22,12 @@ static const char *summary(const mr_explanation *e) {
         return "publishes are refused";
     if (has_finding(e, "memory-short"))
         return "its virtual host is short of memory";
+    if (has_finding(e, FINDING_FAILING_CONSUMER))
+        return "a consumer keeps failing, and is out of turn";
+    if (has_finding(e, FINDING_HUNG_CONSUMER))
+        return "a consumer is hung";
+    if (has_finding(e, FINDING_LONG_JOB))
+        return "a job runs beyond the ack timeout";
     if (has_finding(e, FINDING_EXHAUSTED) || has_finding(e, FINDING_EMPTIED))
         return "nothing is stuck, but messages were dropped";
     if (has_finding(e, FINDING_ASIDE))

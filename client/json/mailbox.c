@@ -93,11 +93,12 @@ static json_t *subscription_json(const struct subscription_status *s) {
     for (size_t i = 0; i < s->listed_consumers; i++) {
         const struct consumer_status *k = &s->consumer_list[i];
         json_array_append_new(consumers,
-                              json_pack("{s:s, s:o, s:o, s:I, s:I, s:I, s:o, s:o, s:b}", "id", k->id, "client",
+                              json_pack("{s:s, s:o, s:o, s:I, s:I, s:I, s:o, s:o, s:b, s:I}", "id", k->id, "client",
                                         json_name(k->client), "host", json_name(k->host), "credit",
                                         (json_int_t)k->credit, "leased", (json_int_t)k->leased, "delivered",
                                         (json_int_t)k->delivered, "holds_since", json_time(k->holds_since_us),
-                                        "user", json_name(k->user), "hung", k->hung));
+                                        "user", json_name(k->user), "hung", k->hung, "failures",
+                                        (json_int_t)k->failures));
     }
     json_object_set_new(one, "delayed_until", json_time(s->delayed_until_us));
     json_object_set_new(one, "dying_reason", json_string(s->dying_reason));

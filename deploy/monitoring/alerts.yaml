@@ -317,6 +317,21 @@ groups:
         annotations:
           summary: "A consumer of {{ $labels.mailbox }} let a lease run out, and has settled nothing since"
           action: "'mailroom explain {{ $labels.mailbox }}' names it. Restart that program."
+      - alert: MailroomConsumerFailing
+        expr: max without (instance) (mailroom_mailbox_failing_consumers) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A consumer of {{ $labels.mailbox }} keeps failing beside healthy ones, and is out of turn"
+          action: "'mailroom explain {{ $labels.mailbox }}' names it. See that program's log."
+      # The series exists only beyond the ack timeout, so a longer timeout declares long jobs normal.
+      - alert: MailroomJobRunsLong
+        expr: max without (instance) (mailroom_mailbox_long_job_age_seconds) > 600
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "A job of {{ $labels.mailbox }} has been held for {{ $value | humanizeDuration }}, beyond its ack timeout"
+          action: "'mailroom explain {{ $labels.mailbox }}' names it. Restart its worker if it hangs, or raise --ack-timeout."
       - record: mailbox:mailroom_mailbox_dead_messages_total:max
         expr: max without (instance) (mailroom_mailbox_dead_messages_total)
       - alert: MailroomDeadLettersDropped

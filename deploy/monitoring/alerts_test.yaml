@@ -63,6 +63,35 @@ tests:
               summary: "A consumer of jobs let a lease run out, and has settled nothing since"
               action: "'mailroom explain jobs' names it. Restart that program."
 
+  - name: one consumer keeps failing, and another is repaired
+    interval: 1m
+    input_series:
+      - {series: 'mailroom_mailbox_failing_consumers{mailbox="jobs",subscription="default"}', values: '1x10'}
+      - {series: 'mailroom_mailbox_failing_consumers{mailbox="mail",subscription="default"}', values: '1 1 1 0x7'}
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: MailroomConsumerFailing
+        exp_alerts:
+          - exp_labels: {severity: warning, mailbox: jobs, subscription: default}
+            exp_annotations:
+              summary: "A consumer of jobs keeps failing beside healthy ones, and is out of turn"
+              action: "'mailroom explain jobs' names it. See that program's log."
+
+  - name: one job is renewed for ever, while in another mailbox each job is renewed for some minutes
+    interval: 1m
+    input_series:
+      - {series: 'mailroom_mailbox_long_job_age_seconds{mailbox="jobs",subscription="default"}', values: '60+60x20'}
+      - {series: 'mailroom_mailbox_long_job_age_seconds{mailbox="video",subscription="default"}', values: '60+60x7 60+60x7'}
+    alert_rule_test:
+      - {eval_time: 9m, alertname: MailroomJobRunsLong}
+      - eval_time: 14m
+        alertname: MailroomJobRunsLong
+        exp_alerts:
+          - exp_labels: {severity: warning, mailbox: jobs, subscription: default}
+            exp_annotations:
+              summary: "A job of jobs has been held for 15m 0s, beyond its ack timeout"
+              action: "'mailroom explain jobs' names it. Restart its worker if it hangs, or raise --ack-timeout."
+
   - name: one subscription of a stream is forgotten, and another catches up; the controller moves
     interval: 1m
     input_series:

@@ -198,7 +198,7 @@ STORY(commands, an_interrupted_consumer_releases_unprinted_messages, .nodes = 1)
     pid_t pid = shell_start(c, "exec mailroom consume a --no-ack --credit 10");
     UNTIL(c, subscription_number(c, "a", "leased") == 10);
     output_members("partitions.0.subscriptions.0.consumers.0",
-                   "id client host credit leased delivered holds_since user hung");
+                   "id client host credit leased delivered holds_since user hung failures");
     cr_assert_eq(shell_stop(pid, SIGINT), 0);
     cr_assert_eq(subscription_number(c, "a", "ready"), 10, "the messages must be released at the end");
     expect_all_first_attempts(10);

@@ -28,6 +28,20 @@ async function aStalledKeyIsNotGreen(page) {
     await row(page, 'hooks').filter({ hasNot: page.locator('.state.ok') }).getByText('1 key is stalled by retries').waitFor();
 }
 
+async function aFailingWorkerIsNamed(page) {
+    await mailroom('mailbox', 'create', 'thumbs');
+    const workers = ['true', 'false'].map(command => start('consume', 'thumbs', '--exec', command));
+    await eventually('the note in the list', async () => {
+        await mailroom('publish', 'thumbs', 'job', '--count', '4');
+        return row(page, 'thumbs').getByText('1 consumer keeps failing').count();
+    });
+    await follow(page, 'thumbs');
+    await page.getByRole('cell', { name: '(failing)' }).waitFor();
+    await page.locator('.finding.warn').getByText('1 consumer is out of turn').waitFor();
+    await visit(page, {});
+    workers.forEach(worker => worker.kill());
+}
+
 async function namesThatDifferInBlanksLookDifferent(page) {
     const shown = { 'a b': 'a b', 'a b ': 'a b\\x20', 'a  b': 'a \\x20b', 'a\u00a0b': 'a\\xa0b' };
     for (const name of Object.keys(shown))
@@ -155,7 +169,8 @@ async function anEndedLoginIsNoLostConnection() {
 let passed = false;
 try {
     await run(await open(await startCluster(), { timezoneId: ZONE, deviceScaleFactor: 2 }), [lossesAreNotCalledFine, aStalledKeyIsNotGreen,
-        namesThatDifferInBlanksLookDifferent, axisLabelsKeepTheirSize, aSearchSaysWhereAndWhyAJobDied, aDroppedJobDoesNotLookDone,
+        aFailingWorkerIsNamed, namesThatDifferInBlanksLookDifferent, axisLabelsKeepTheirSize, aSearchSaysWhereAndWhyAJobDied,
+        aDroppedJobDoesNotLookDone,
         allAdviceIsVisible, aSentenceGetsTheBrowsersTimes, aVirtualHostShowsItsNativePublishers, anOpenPageFollowsItsRights,
         aNodeThatStartsAloneClaimsNothing, anEndedLoginIsNoLostConnection]);
     assert.deepEqual(complaints, [], 'the browser complains about nothing');

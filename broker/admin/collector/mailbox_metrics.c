@@ -56,6 +56,7 @@ struct metered_subscription {
     bool needs_no_consumer;
     int level;
     int64_t oldest_us, stalled_since_us;
+    int64_t held_since_us, ack_timeout_us;
     uint64_t unsettled, traffic;
     char state[WORD_BYTES], reason[WORD_BYTES];
     struct metered_value values[SUBSCRIPTION_VALUES];
@@ -127,6 +128,8 @@ static void update_subscription(struct metered_subscription *to, const struct ma
     to->level = verdict->level;
     to->oldest_us = s->oldest_us;
     to->stalled_since_us = s->stalled_since_us;
+    to->held_since_us = s->held_since_us;
+    to->ack_timeout_us = box->ack_timeout_us;
     to->unsettled = s->ready + s->leased + s->delayed + s->dying;
     update_values(to, s, box->partitions, complete && !box->without_leader);
     utf8_copy(to->state, sizeof to->state, verdict->state);
@@ -281,12 +284,18 @@ static struct row mark_surplus(struct row r, const struct row *last) {
     return r;
 }
 
+static bool has_long_job(const struct metered_subscription *s, int64_t now_us) {
+    return s->held_since_us && now_us - s->held_since_us > s->ack_timeout_us;
+}
+
 /* The age of a sum is that of the oldest message that is not meant to wait. */
-static void add_to_sum(struct metered_subscription *sum, const struct metered_subscription *s) {
+static void add_to_sum(struct metered_subscription *sum, const struct metered_subscription *s, int64_t now_us) {
     for (int k = 0; k < SUBSCRIPTION_VALUES; k++)
         sum->values[k].exported += s->values[k].exported;
     if (s->stalled_since_us && (!sum->stalled_since_us || s->stalled_since_us < sum->stalled_since_us))
         sum->stalled_since_us = s->stalled_since_us;
+    if (has_long_job(s, now_us) && (!sum->held_since_us || s->held_since_us < sum->held_since_us))
+        sum->held_since_us = s->held_since_us;
     if (!s->oldest_us || s->needs_no_consumer)
         return;
     if (!sum->oldest_us || s->oldest_us < sum->oldest_us)
@@ -345,6 +354,8 @@ static void add_lines(struct text *out, struct line *lines, size_t count, int64_
                                          "longest wait of an unsettled message, without back-offs; 0: none"};
     static const struct metric stalled = {COUNTER_KIND_GAUGE, PREFIX "stalled_key_age_seconds",
                                           "longest time for which all places of a key have waited for retries"};
+    static const struct metric long_job = {COUNTER_KIND_GAUGE, PREFIX "long_job_age_seconds",
+                                           "longest time for which a message is held, if beyond the ack timeout"};
     for (int k = 0; k < SUBSCRIPTION_VALUES; k++) {
         const struct metric *metric = &of_subscription[k];
         add_head(out, metric);
@@ -359,6 +370,10 @@ static void add_lines(struct text *out, struct line *lines, size_t count, int64_
     for (size_t i = 0; i < count; i++)
         if (lines[i].values->stalled_since_us)
             add_value(out, &stalled, &lines[i], age(lines[i].values->stalled_since_us, now_us));
+    add_head(out, &long_job);
+    for (size_t i = 0; i < count; i++)
+        if (has_long_job(lines[i].values, now_us))
+            add_value(out, &long_job, &lines[i], age(lines[i].values->held_since_us, now_us));
     metrics_head(out, "mailroom_mailbox_state", "gauge", "1, with the state and its level");
     for (size_t i = 0; i < count; i++)
         if (lines[i].values->state[0])
@@ -394,7 +409,7 @@ static void add_subscriptions(struct text *out, const struct mailbox_metrics *m,
         for (const struct metered_mailbox *box = m->mailboxes; box; box = box->hh.next)
             for (const struct metered_subscription *s = box->subscriptions; s; s = s->next)
                 if (s->listed && best_excludes(best, mark_surplus(row_of(m, box, s), &last)))
-                    add_to_sum(&others, s);
+                    add_to_sum(&others, s, now_us);
         lines[best->count].values = &others;
         text_add(&lines[best->count].labels, "mailbox=\"(others)\",subscription=\"\"");
     }

@@ -23,15 +23,18 @@ function ageOf(mailbox) {
 }
 
 const stalledKeys = subscriptions => subscriptions.reduce((sum, s) => sum + s.stalled_keys, 0);
+const failingConsumers = subscriptions => subscriptions.reduce((sum, s) => sum + s.failing_consumers, 0);
 
 // Green would say that all is well.
-const toneOf = (verdict, subscriptions) => (tone(verdict) === 'ok' && stalledKeys(subscriptions) ? 'note' : tone(verdict));
+const toneOf = (verdict, subscriptions) => (tone(verdict) === 'ok' && (stalledKeys(subscriptions) || failingConsumers(subscriptions)) ? 'note' : tone(verdict));
 
 const Status = ({ mailbox: { verdict, subscriptions, scheduled, reader_lag, skipped, aside, exhausted, emptied } }) => html`
     <span class=${`state ${toneOf(verdict, subscriptions)}`} title=${printable([verdict.summary, verdict.advice].filter(Boolean).join('. '))}>${
         status(verdict)}</span>
     ${verdict.level !== 'ok' && verdict.subscription && subscriptions.length > 1 && html`<small>subscription ${verdict.subscription}</small>`}
     ${stalledKeys(subscriptions) > 0 && html`<small><span class="state warn">${plural(stalledKeys(subscriptions), 'key is', 'keys are')} stalled by retries</span></small>`}
+    ${failingConsumers(subscriptions) > 0 && html`<small><span class="state warn">${
+        plural(failingConsumers(subscriptions), 'consumer keeps', 'consumers keep')} failing</span></small>`}
     ${aside > 0 && html`<small><span class="state warn">${brief(aside)} failed: redrive before they are dropped</span></small>`}
     ${exhausted > 0 && html`<small><span class="state warn">${brief(exhausted)} dropped after the last attempt</span></small>`}
     ${emptied > 0 && html`<small><span class="state warn">emptied by a failure</span></small>`}

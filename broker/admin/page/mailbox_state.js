@@ -22,7 +22,7 @@ const earliest = times => times.filter(Boolean).sort()[0];
 
 // ---- why messages are not delivered ----
 
-const warns = finding => ['exhausted', 'emptied', 'key-stalled', 'aside'].includes(finding.code);
+const warns = finding => ['exhausted', 'emptied', 'key-stalled', 'aside', 'hung-consumer', 'failing-consumer', 'long-job'].includes(finding.code);
 
 const ToAside = ({ aside }) => aside && html`<div class="remedy"><a href=${link({ mailbox: aside })}>Show and redrive the failed messages</a></div>`;
 
@@ -60,7 +60,7 @@ function mergeConsumers(all) {
     for (const c of all) {
         const m = merged.get(c.id);
         merged.set(c.id, m ? { ...m, credit: Math.max(m.credit, c.credit), leased: m.leased + c.leased, hung: m.hung || c.hung,
-            delivered: m.delivered + c.delivered, holds_since: earliest([m.holds_since, c.holds_since]) } : c);
+            failures: Math.max(m.failures, c.failures), delivered: m.delivered + c.delivered, holds_since: earliest([m.holds_since, c.holds_since]) } : c);
     }
     return [...merged.values()];
 }
@@ -77,7 +77,7 @@ export function subscriptionsOf(mailbox) {
 }
 
 const consumerColumns = [
-    ['Consumer', c => html`<${Name} text=${c.client || c.id.slice(0, 8)} />${c.hung && ' (hung)'}${
+    ['Consumer', c => html`<${Name} text=${c.client || c.id.slice(0, 8)} />${c.hung && ' (hung)'}${c.failures > 0 && ' (failing)'}${
         c.subscription && html` <span class="quiet">of ${c.subscription}</span>`}`, 'name'],
     ['Host', c => c.host, 'name'],
     ['User', c => c.user, 'name'],

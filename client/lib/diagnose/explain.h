@@ -71,6 +71,11 @@ const char *aside_obstacle(struct explain *x);
 /* Adds a note if a few unsettled messages keep many settled ones stored. */
 void explain_batches(struct explain *x);
 
+/* ---- explain_consumers.c ---- */
+
+/* Adds notes about a subscription's hung and failing consumers, and about a job beyond the ack timeout. */
+void explain_consumers(struct explain *x, const struct sum *sum);
+
 /* ---- explain_keys.c ---- */
 
 /* Adds notes about keys that wait for retries, and about those with the longest lines. */

@@ -67,6 +67,7 @@ static Mr__ConsumerShow *show_consumer(const struct mailbox *m, const struct con
     c->lag = consumer->lag;
     c->skipped = consumer->skipped;
     c->hung = consumer->hung;
+    c->failures = consumer->failures;
     return c;
 }
 
@@ -147,6 +148,7 @@ static Mr__SubscriptionShow *show_subscription(const struct hosted_partition *h,
     out->oldest = mailbox_wall_time(m, stats.oldest);
     out->delayed_until = mailbox_wall_time(m, stats.delayed_until);
     out->expires = mailbox_wall_time(m, stats.expires);
+    out->held_since = mailbox_wall_time(m, stats.held_since);
     out->idle_us = stats.progress_at ? (uint64_t)(shard_now(h->shard) - stats.progress_at) + 1 : INT64_MAX;
     out->fetched = stats.fetched;
     out->dying_reason = (char *)(uintptr_t)stats.dying_reason;
@@ -154,6 +156,9 @@ static Mr__SubscriptionShow *show_subscription(const struct hosted_partition *h,
         out->active = (ProtobufCBinaryData){sizeof *stats.active, (uint8_t *)(uintptr_t)stats.active};
     if (!consumers)
         return out;
+    out->held_offset = stats.held_offset;
+    if (stats.held_by)
+        out->held_by = (ProtobufCBinaryData){sizeof *stats.held_by, (uint8_t *)(uintptr_t)stats.held_by};
     out->consumers = xcalloc(stats.consumer_count, sizeof *out->consumers);
     const struct consumer *at = NULL;
     struct consumer_stats consumer;
