@@ -288,7 +288,8 @@ TABLE = {
         api=api('mailboxes/@/delete', subscription='default')),
 
     'redrive that drops': refusal(
-        'could drop its oldest message', ['publish @ a', f'mailbox create @.full {as_options(SHORT)}', 'publish @.full b'],
+        'could drop its oldest message',
+        ['publish @ a', f'mailbox create @.full {as_options(SHORT)}', 'publish @.full b'],
         cli=trials.cli('mailbox redrive @ --to @.full --timeout 2s'), api=api('mailboxes/@/redrive', to='@.full'),
         c=lambda c, name: c.call('mr_mailbox_redrive', name, name + b'.full', c_uint64(0), then=[None])),
     'needless recovery': refusal(
