@@ -8,7 +8,7 @@ A worker that crashes is started again. The good jobs have a time limit, so thes
 import random
 from collections import Counter
 
-from .drawing import AMQP_STYLES, DEFAULT_TIMEOUT_S, SHORT_TIMEOUT_S, Job, Plan, Seed, jobs_at_once
+from .drawing import AMQP_STYLES, DEFAULT_BACKOFF_S, DEFAULT_TIMEOUT_S, SHORT_TIMEOUT_S, Job, Plan, Seed, jobs_at_once
 
 MODES = [dict(), dict(dispatch='least-loaded'), dict(dispatch='key'), dict(dispatch='exclusive'),
          dict(ordered_keys=True), dict(key_limit=1), dict(key_limit=3)]
@@ -28,12 +28,13 @@ def draw_workers(chance, plan):
 
 
 def draw_bad_jobs(chance, plan):
-    """Exclusive dispatch keeps its order, so there the retries of slow jobs go first, and only a few are drawn."""
-    slow_jobs = 2 if plan.dispatch == 'exclusive' else SLOW_JOBS_PER_THREAD * jobs_at_once(plan, GOOD_KEYS)
-    kinds = [[dict(action='nack')] * chance.choice([1, 5, 20]),
+    """Under exclusive dispatch, all later jobs wait for a bad one. So it gets only a few, which are given up."""
+    keeps_order = plan.dispatch == 'exclusive'
+    slow_jobs = 1 if keeps_order else SLOW_JOBS_PER_THREAD * jobs_at_once(plan, GOOD_KEYS)
+    kinds = [[dict(action='nack')] * chance.choice([1, 2, 3] if keeps_order else [1, 5, 20]),
              [dict(action='nack', ms=SLOW_FAILURE_MS)] * slow_jobs,
              [dict(action='crash')] * chance.choice([1, 1, 2])]
-    if plan.style != 'pika':
+    if plan.style != 'pika' and not keeps_order:
         kinds.append([dict(action='release')] * chance.choice([1, 5]))
     chosen = chance.sample(kinds, chance.choice([0, 1, 1, 2] if plan.broken_workers else [1, 2, 3]))
     changes = [change for kind in chosen for change in kind]
@@ -45,7 +46,7 @@ def draw_plan(chance, name, mode):
     plan = Plan(name, is_troubled=True, **mode)
     draw_workers(chance, plan)
     plan.partitions = chance.choice([1, 1, 3])
-    plan.max_deliveries = chance.choice([0, 3, 5])
+    plan.max_deliveries = chance.choice([3, 3, 5] if plan.dispatch == 'exclusive' else [0, 3, 5])
     plan.ack_timeout_s = SHORT_TIMEOUT_S if 'hang' in plan.broken_workers else DEFAULT_TIMEOUT_S
     plan.pace = chance.choice(['backlog', 'backlog', 'steady'])
     plan.jobs = [Job(f'k{chance.randrange(GOOD_KEYS)}', chance.randint(0, 2 * GOOD_MS)) for _ in range(GOOD_JOBS)]
@@ -73,4 +74,7 @@ def time_limit_s(plan):
     longest_line = max(Counter(job.key for job in plan.jobs).values())
     prefetched = max(2, plan.credit / max(plan.threads, 1))
     lines_s = longest_line / places * prefetched * max(job.ms for job in plan.jobs) / 1000 if places else 0
+    if plan.dispatch == 'exclusive':  # each attempt of a bad job, and each back-off, holds up the whole line
+        backoffs_s = DEFAULT_BACKOFF_S * 2 ** (plan.max_deliveries - 2)
+        lines_s = sum(plan.max_deliveries * job.ms / 1000 + backoffs_s for job in plan.jobs if not job.is_good)
     return 2 * first_runs_s + lines_s + crashes_s + hangs_s + SLACK_S
