@@ -36,10 +36,11 @@ async function aFailingWorkerIsNamed(page) {
         return row(page, 'thumbs').getByText('1 consumer keeps failing').count();
     });
     await follow(page, 'thumbs');
-    await page.getByRole('cell', { name: '(failing)' }).waitFor();
+    await section(page, 'Consumers').getByText('(failing)').waitFor();
     await page.locator('.finding.warn').getByText('1 consumer is out of turn').waitFor();
     await visit(page, {});
     workers.forEach(worker => worker.kill());
+    await mailroom('mailbox', 'delete', 'thumbs');
 }
 
 async function namesThatDifferInBlanksLookDifferent(page) {
