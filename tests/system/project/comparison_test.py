@@ -131,8 +131,10 @@ class Features(harness.Case):
             (self.folder / 'compare.json').write_text(json.dumps({report.FEATURES: rows}))
             return harness.run([harness.ROOT / 'tests/bench/write_figures', self.folder, '--root', self.folder],
                                check=False)
-        other, page = '<!-- figures summary -->\nold\n<!-- end -->\n', self.folder / 'docs/performance.md'
-        page.parent.mkdir()
+        other, page = '<!-- figures summary -->\nold\n<!-- end -->\n', self.folder / 'tests/bench/README.md'
+        page.parent.mkdir(parents=True)
+        (self.folder / 'docs').mkdir()
+        (self.folder / 'docs/performance.md').write_text(other)
         page.write_text(f'{other}<!-- figures features -->\n<!-- end -->\n')
         (self.folder / 'README.md').write_text(other)
         (self.folder / 'about.json').write_text(json.dumps({'failures': [], 'terms': [], 'origin': 'a command\n'}))
@@ -141,7 +143,7 @@ class Features(harness.Case):
         self.assertEqual(write(rows).returncode, 0)
         text = page.read_text()
         self.assertTrue(text.startswith(other))
-        self.assertEqual(os.listdir(page.parent), [page.name])
+        self.assertEqual(os.listdir(self.folder / 'docs'), ['performance.md'])
         self.assertIn('| files: import, beside plain | **6.0** | 1.0 | 5 |', text)
         self.assertIn('| priorities, beside plain | 4.0 | 1.0 | 5 |', text)
         self.assertEqual(text.count('files:'), 1)
