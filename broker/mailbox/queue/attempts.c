@@ -51,11 +51,21 @@ static void count(const struct failure *f, struct range *r) {
     }
 }
 
+static void look_at_last_attempt(struct consumer *c, uint64_t offset) {
+    const struct queue *q = c->queue;
+    struct returned history;
+    returned_run(q->subscription, offset, offset + 1, &history);
+    if (is_last_attempt(q, &history) && !ranges_has(&q->health.excused, offset))
+        health_nacks_last_attempt(c, history.attempts);
+}
+
 void attempts_fail(struct queue *q, struct range r, enum failure_kind kind, int64_t due,
                    const struct reply_to *reply_to) {
     const struct lease *l = state_of(&r) == MESSAGE_DELIVERED ? lease_of(&r) : NULL;
     const struct failure f = {q, l ? l->consumer : NULL, kind, due, reply_to};
     bool is_by_program = kind == FAILED_BY_NACK || kind == FAILED_BY_REJECT || kind == FAILED_BY_RELEASE;
+    if (f.c && kind == FAILED_BY_NACK)
+        look_at_last_attempt(f.c, r.first);
     for (uint64_t end = r.end; r.first < end; r.first = r.end) {
         r.end = end;
         if (l && health_excuses(l, &r)) {

@@ -229,6 +229,18 @@ bool health_released(const struct lease *l, const struct range *r) {
     return (is_again || l->marks.is_probe) && !has_acked_meanwhile;
 }
 
+/* A consumer that may have used all attempts of a message by itself needs only half a row. */
+void health_nacks_last_attempt(struct consumer *c, uint32_t earlier_attempts) {
+    const struct queue *q = c->queue;
+    uint64_t earlier_failures = c->health.row.length;
+    bool has_healthy_colleague = c->health.state == IS_HEALTHY && q->health.healthy_count > 1;
+    bool may_have_used_all = earlier_attempts && earlier_failures >= earlier_attempts;
+    if (!has_healthy_colleague || !may_have_used_all || MUTATED(outlier_served))
+        return;
+    if (2 * (earlier_failures + 1) >= row_limit(q))
+        begin_failing(c, 0);
+}
+
 /* So many further failures can make the consumer excused. */
 static uint64_t failures_until_excused(const struct consumer *c) {
     const struct failure_row *row = &c->health.row;

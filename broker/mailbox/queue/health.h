@@ -93,6 +93,9 @@ void health_settled(struct consumer *c, const struct mailbox_settlement *item); 
 void health_acked(struct consumer *c, const struct range *r);
 /* The program releases these messages of the lease. True: it refuses to do them, which is a failure. */
 bool health_released(const struct lease *l, const struct range *r);
+/* The consumer nacks the last attempt of a message. That may make it an outlier before its row is complete.
+ */
+void health_nacks_last_attempt(struct consumer *c, uint32_t earlier_attempts);
 /* Whether a failure of these messages of the lease is excused. Shortens the range to those with this result.
  */
 bool health_excuses(const struct lease *l, struct range *r);

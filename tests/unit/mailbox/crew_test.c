@@ -48,6 +48,19 @@ Test(crew, a_worker_that_fails_everything_harms_only_its_first_jobs) {
     }
 }
 
+Test(crew, a_broken_worker_does_not_use_all_attempts_of_one_job) {
+    for (size_t mode = 0; mode < COUNT(modes); mode++) {
+        for (uint32_t attempts = 2; attempts <= 3; attempts++) {
+            struct crew *c = crew_with(modes[mode], attempts);
+            HIRE(c, .fault = JOB(NACKS, 0));
+            HIRE(c, 0);
+            crew_publish(c, 2, 0, JOB(ACKS, 1000));
+            cr_expect(crew_finishes(c, 3 * USEC_S), "mode %zu, %u attempts", mode, attempts);
+            crew_close(c);
+        }
+    }
+}
+
 Test(crew, a_mended_worker_returns_within_6_s_also_if_it_needs_a_batch) {
     for (size_t mode = 0; mode < UNORDERED_MODES; mode++) {
         for (unsigned batch = 0; batch <= 10; batch += 10) {
