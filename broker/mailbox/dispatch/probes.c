@@ -81,7 +81,8 @@ static bool may_blame_jobs(const struct consumer *c) {
     usec_t acked_at = c->queue->health.acked_at;
     bool colleagues_ack =
         acked_at > row->unusual_since && c->queue->dispatcher->now - acked_at < RECENT_ACK_US;
-    return !row->is_own_fault && !colleagues_ack && !MUTATED(outlier_never_probed);
+    bool has_restarted = !row->length && row->probe_due > c->queue->dispatcher->now; /* see health_joined */
+    return !has_restarted && !row->is_own_fault && !colleagues_ack && !MUTATED(outlier_never_probed);
 }
 
 void probes_delivered(struct consumer *c, const struct range *r) {

@@ -14,6 +14,7 @@ enum {
     LEAD_MAX = 2 * AHEAD_LEAD,
     TOLERATED_PACE = 3, /* so many failures for each one of the slowest consumer build no lead */
     FALSE_STARTS_MIN = 2,
+    FALSE_START_PAUSE_US = 4000000,
     FALSE_STARTS_US = 60000000
 };
 
@@ -306,10 +307,21 @@ void health_attached(struct consumer *c, bool known) {
     level_leads(c->queue);
 }
 
+static bool has_healthy_consumer_at_work(const struct queue *q) {
+    for (const struct consumer *c = q->attached; c && q->health.healthy_count; c = c->next)
+        if (c->health.state == IS_HEALTHY && !consumer_is_lost(c))
+            return true;
+    return false;
+}
+
 void health_joined(struct consumer *c) {
     bool can_fail = !c->role.passive && !c->role.automatic && !c->role.only_moves;
-    if (can_fail && recent_false_starts(c->queue) >= FALSE_STARTS_MIN && !MUTATED(crasher_trusted))
-        begin_failing(c, LEAD_MAX);
+    if (!can_fail || recent_false_starts(c->queue) < FALSE_STARTS_MIN || MUTATED(crasher_trusted))
+        return;
+    begin_failing(c, LEAD_MAX);
+    /* A crash holds its probe up for the grace of a lost consumer, so a restart must not end the pause. */
+    if (has_healthy_consumer_at_work(c->queue))
+        c->health.row.probe_due = c->queue->health.false_start_at + FALSE_START_PAUSE_US;
 }
 
 void health_gave_up(struct consumer *c) {
