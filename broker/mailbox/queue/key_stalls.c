@@ -6,9 +6,9 @@
  * messages wait. That lasts until one of its jobs is acked, or none waits. A dead letter does not end it.
  *
  * Poison jobs look like an outage until another job of their key succeeds. So a stalled key gets a spare
- * place now and then, ever more rarely. After a success, its failing jobs take no places. While a key has
- * spare places, its other jobs pass its retries, as do the messages without a key. A limit of 1 promises
- * order, and has no spare places.
+ * place now and then, ever more rarely. After a success, its failing jobs take no places. While a key has a
+ * free place, its other jobs pass the retries that have backed off; with spare places, they pass all retries,
+ * as do the messages without a key. A limit of 1 promises order, and has no spare places.
  */
 #include <utlist.h>
 
@@ -60,9 +60,16 @@ static bool may_pass_retries(const struct queue *q, const struct key *k) {
     const struct key_extra *x = k->extra;
     if (!x->returned.total || key_queue_first(&k->queue) == UINT64_MAX)
         return false;
+    struct range retry = *ranges_from(&x->returned, 0);
+    enum lane lane = retries_lane(q, &retry);
     if (!k->hash)
-        return ranges_has(&q->retries.lanes, ranges_from(&x->returned, 0)->first);
-    return x->spare && begun_jobs(k) < (uint64_t)q->keys.limit + x->spare;
+        return lane != LANE_FIRST;
+    bool has_free_place = has_spares(q) && begun_jobs(k) < (uint64_t)q->keys.limit + x->spare;
+    return has_free_place && (x->spare || lane == LANE_BACKED_OFF);
+}
+
+bool key_holds_up_firsts(const struct queue *q, const struct key *k) {
+    return k->hash && k->extra && may_pass_retries(q, k);
 }
 
 void key_review_retries(const struct queue *q, struct key *k) {
