@@ -85,7 +85,8 @@ def with_new_seed(job: Job) -> Job:
 def simulations(folder: str, name: str, first: str) -> list[Job]:
     sim = [f'{folder}/tests/sim/sim', '--first', first]
     return [Job(f'sim:{name}', [*sim, '--seeds', '600'], 'computes'),
-            Job(f'sim:{name} sites', [*sim, '--seeds', '40', '--theme', 'sites'], 'computes')]
+            Job(f'sim:{name} sites', [*sim, '--seeds', '40', '--theme', 'sites'], 'computes'),
+            Job(f'sim:{name} workers', [*sim, '--seeds', '120', '--theme', 'workers'], 'computes')]
 
 
 def first_seeds(folder: str, count: int) -> Job:

@@ -7,7 +7,7 @@ sim_sources = files(
   'damage.c', 'spots.c', 'feeding.c', 'shortages.c', 'inventory.c', 'remains.c', 'aftermath.c', 'recovery.c', 'crashes.c', 'detours.c', 'moves.c', 'addresses.c', 'names.c', 'twins.c',
   'ambush.c', 'asides.c', 'splits.c', 'truth.c', 'beliefs.c', 'beliefs_controller.c', 'beliefs_copies.c', 'beliefs_partitions.c',
   'support.c', 'support_check.c', 'support_clients.c', 'support_operator.c',
-  'recurring.c',
+  'recurring.c', 'workers.c', 'workers_check.c', 'workers_clients.c',
   'sites.c', 'sites_check.c', 'sites_clients.c', 'sites_copies.c', 'sites_damage.c', 'sites_failures.c', 'sites_operator.c', 'sites_promotion.c')
 sim = executable('sim', sim_sources,
   include_directories: root,
@@ -16,12 +16,15 @@ sim = executable('sim', sim_sources,
 if get_option('b_sanitize') == 'none'
   sim_args = ['--seeds', '2400', '--must-reach']
   sites_args = ['--seeds', '250', '--must-reach']
+  workers_args = ['--seeds', '400']
 else
   sim_args = ['--seeds', '200']
   sites_args = ['--seeds', '8']
+  workers_args = ['--seeds', '24']
 endif
 test('sim', sim, args: sim_args, suite: 'sim', timeout: 900)
 test('sim sites', sim, args: ['--theme', 'sites'] + sites_args, suite: 'sim', timeout: 900)
+test('sim workers', sim, args: ['--theme', 'workers'] + workers_args, suite: 'sim', timeout: 900)
 test('sim large', sim, args: ['--large', '--nodes', '20', '--partitions', '2000'], suite: 'sim', timeout: 600)
 
 # The simulator with rules that can be disabled (testing/mutation.h). Nothing else is built like this.

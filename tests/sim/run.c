@@ -21,6 +21,7 @@
 #include "recurring.h"
 #include "support.h"
 #include "wire/loop.h"
+#include "workers.h"
 
 enum { FORM_US_MAX = 30000000, DRAIN_US_MAX = 120000000, PATIENCE_US = 5000000, POLL_US = 100000 };
 enum { DRIFT_PPM_MAX = 500 }; /* the fastest that NTP slews a clock */
@@ -145,6 +146,7 @@ void sim_end(struct sim *s) {
     sites_free(s);
     support_free(s);
     recurring_free(s);
+    workers_free(s);
     clients_free(s);
     branches_free(s);
     checker_free(s->checker);
@@ -239,6 +241,8 @@ void sim_run(uint64_t seed, bool trace, struct sim_result *out) {
     beliefs_start(s);
     if (s->sites)
         sites_run(s);
+    else if (s->workers)
+        workers_run(s);
     else
         run_faults(s);
     branches_end(s);

@@ -221,7 +221,8 @@ enum sim_cut { CUT_ALL, CUT_SHARDS, CUT_ORDERS, CUT_CLIENTS, CUT_LASTING, CUTS }
     X(detours)      /* dead letters meet a broken path (detours.c) */                                        \
     X(twins)        /* copies of nodes run beside their originals (twins.c) */ \
     X(addresses)    /* nodes get each other's addresses, and names follow late (addresses.c) */              \
-    X(sites)        /* a standby site (sites.h); this theme and the next only with --theme */                \
+    X(sites)        /* a standby site (sites.h); this theme and the next ones only with --theme */           \
+    X(workers)      /* bad jobs and bad workers beside good ones (workers.h) */                              \
     X(late_attach)  /* an Attach reaches a leader of a later epoch, after its consumer has ended */
 
 enum theme {
@@ -340,6 +341,7 @@ struct sim {
     struct recurring *recurring; /* NULL: the seed has no recurring jobs */
     struct support *support;     /* NULL: the seed has no support desk */
     struct sites *sites; /* NULL: another theme */
+    struct workers *workers; /* likewise */
     bool has_damage;   /* damage.c */
     bool disks_copied; /* set_back.c */
     struct sim_result result, *out;

@@ -13,6 +13,7 @@
 #include "sites.h"
 #include "recurring.h"
 #include "support.h"
+#include "workers.h"
 
 enum {
     BIG_OF_10000 = 200,       /* seeds of the theme `big` */
@@ -306,6 +307,8 @@ void swarm_draw(struct sim *s) {
     draw_speed(s);
     if (w->theme == THEME_sites)
         sites_draw(s);
+    else if (w->theme == THEME_workers)
+        workers_draw(s);
     else if (w->theme > THEME_big)
         draw_scripted(s);
     else
