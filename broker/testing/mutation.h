@@ -135,6 +135,7 @@
     X(quorum_loses_place, "a quorum queue with a delivery limit has no default back-off: a requeued job loses its place") \
     X(poison_blocks_key, "a stalled key gets spare places: poison jobs block their tenant") \
     X(outage_tries_all, "a stalled key gets only a few spare places: an outage tries every job") \
+    X(flood_takes_all, "the last tenth of the limits is for keys with short queues: a flood refuses all tenants") \
     X(crash_takes_last_attempt, "a crash takes a last attempt only from a job that ran alone: good jobs are given up") \
     X(pauses_stay_narrow, "each success widens isolation: good jobs run one by one") \
     X(close_isolates, "an orderly close starts no default isolation: a batch worker pauses after restarts") \

@@ -201,7 +201,8 @@ static bool has_reserve(const struct dispatcher *d) {
 }
 
 bool key_reserve_concerns(const struct dispatcher *d, const struct batch_header *h) {
-    if (!has_reserve(d) || h->flags & (BATCH_FLAG_DEAD_LETTER | BATCH_FLAG_RESTORED))
+    if (!has_reserve(d) || h->flags & (BATCH_FLAG_DEAD_LETTER | BATCH_FLAG_RESTORED) ||
+        MUTATED(flood_takes_all))
         return false;
     if (h->flags & BATCH_FLAG_SCHEDULED && d->latest_settings.limit_ready) /* no limit counts it yet */
         return false;
