@@ -12,25 +12,28 @@
 enum { TASKS_MAX = 400, WORKERS_MAX = 5, WORKER_RUNS_MAX = 128 };
 enum { FLOOD_KEY = 'a', FLOODED_MESSAGES_MAX = 100 };
 
-#define WORKERS_MODES(X)                                                                                     \
+/* clang-format off */
+#define WORKERS_MODES(X) \
     X(round_robin) X(least_loaded) X(key) X(exclusive) X(ordered_keys) X(key_limit) X(priorities) X(quorum)
 
-#define WORKERS_STORIES(X)                                                                                   \
-    X(mixed)      /* bad jobs, bad workers, or both */                                                       \
-    X(backlog)    /* a few jobs fail twice at the head of a long backlog */                                  \
-    X(outage)     /* under a key limit, all jobs fail for a while */                                         \
-    X(flood)      /* under a key limit, one key fills the mailbox while no worker runs */                    \
+#define WORKERS_STORIES(X) \
+    X(mixed)      /* bad jobs, bad workers, or both */ \
+    X(backlog)    /* a few jobs fail twice at the head of a long backlog */ \
+    X(outage)     /* under a key limit, all jobs fail for a while */ \
+    X(flood)      /* under a key limit, one key fills the mailbox while no worker runs */ \
     X(deployment) /* two workers in turn are killed with all jobs, and a third one gets them */
 
-#define TASK_KINDS(X)                                                                                        \
-    X(good)                                                                                                  \
-    X(flaky) /* fails twice. The following kinds are bad: they fail at every worker, for ever */             \
+#define TASK_KINDS(X) \
+    X(good) \
+    X(flaky) /* fails twice. The following kinds are bad: they fail at every worker, for ever */ \
     X(fast) X(slow) X(crashing) X(released)
 
-#define WORKER_KINDS(X)                                                                                      \
-    X(healthy)                                                                                               \
-    X(nacking) X(rejecting) X(crashing) /* at its first job, and restarts */                                 \
-        X(hung) X(killed)               /* before it has finished a job, and for good */
+#define WORKER_KINDS(X) \
+    X(healthy) X(nacking) X(rejecting) \
+    X(crashing) /* at its first job, and restarts */ \
+    X(hung) \
+    X(killed) /* before it has finished a job, and for good */
+/* clang-format on */
 
 #define X(name) MODE_##name,
 enum workers_mode { WORKERS_MODES(X) MODES };
