@@ -67,6 +67,8 @@ def in_present_form(recorded, version):
     for mailbox in recorded['mailboxes'].values():
         notes = mailbox.get('setting_notes', {})
         notes.pop('isolate_retries_ms', None)
+        if mailbox.get('key_limit', 0) > 1:  # poison messages no longer stop such a key
+            notes.pop('key_limit', None)
         if not mailbox.get('limit_ready'):
             notes.pop('max_deliveries', None)
     return json.loads(json.dumps(recorded).replace(*REWORDED_NOTE))
