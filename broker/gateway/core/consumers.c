@@ -237,12 +237,14 @@ static void share_time(struct consumer *c, enum measured event, struct part *p, 
     }
 }
 
-static void put_succeeding_first(struct consumer *c) {
+/* False: no partition goes first. */
+static bool put_succeeding_first(struct consumer *c) {
     struct part *p = c->succeeding;
-    if (!c->owed_us || !p || !p->prev_wanting)
-        return;
+    if (!c->owed_us || !p || !p->prev_wanting || p->state != PART_ATTACHED || !p->want)
+        return false;
     DL_DELETE2(c->wanting, p, prev_wanting, next_wanting);
     DL_PREPEND2(c->wanting, p, prev_wanting, next_wanting);
+    return true;
 }
 
 void consumer_measure(struct consumer *c, enum measured event, uint32_t partition,
@@ -589,8 +591,9 @@ static bool lend_round(struct consumers *t, struct consumer *c,
     bool progress = false;
     struct part *p;
     size_t left;
-    put_succeeding_first(c);
     DL_COUNT2(c->wanting, p, left, next_wanting);
+    if (put_succeeding_first(c))
+        left = 1;
     for (; left > 0 && lendable(t, c->wanting) > 0; left--) {
         p = c->wanting;
         DL_DELETE2(c->wanting, p, prev_wanting, next_wanting);
