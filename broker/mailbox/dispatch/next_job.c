@@ -78,6 +78,14 @@ static bool lane_waits(const struct queue *q, enum lane lane, uint32_t priority)
     return level->retries && retries_next(q, lane, priority);
 }
 
+/* Under a key limit, first deliveries may wait only for the jobs of their keys that are under way. Retries
+ * would otherwise take all credit meanwhile, and each of those jobs would queue behind them. */
+static bool firsts_await_their_keys(const struct queue *q) {
+    const struct ready_level *level = &q->levels[0];
+    bool firsts_run = q->counts[MESSAGE_ACKING] || q->counts[MESSAGE_DELIVERED] > q->retries.held;
+    return q->keys.limit && firsts_run && level->count > level->retries && !q->draining;
+}
+
 /*
  * The order of the sources:
  *
@@ -100,10 +108,12 @@ bool next_job(struct queue *q, struct job *job) {
     for (enum lane lane = LANE_FIRST; lane < LANES; lane++)
         waits[lane] = lane_waits(q, lane, priority);
     bool retries_wait = waits[LANE_PROMPT] || waits[LANE_BACKED_OFF];
+    bool first_may_go = waits[LANE_FIRST];
+    waits[LANE_FIRST] |= firsts_await_their_keys(q);
     if (retries_wait && retries_full(q, &(struct returned){0}))
         waits[LANE_FIRST] = false;
     enum lane lane = retries_choose(q, waits, &job->most);
-    if (!waits[lane])
+    if (lane == LANE_FIRST && !first_may_go)
         return false;
     if (replays)
         job->most = MIN(job->most, replays);

@@ -10,6 +10,7 @@ enum {
     PAUSE_MAX_US = 5000000,
     PAUSE_DOUBLINGS_MAX = 10,
     BATCH_AWAITED_US = 1000000, /* at least */
+    BATCH_GROWTH = 7,           /* further probes for each one that is held */
     RECENT_ACK_US = 1000000,
     KEY_SEARCH_MAX = 1024 /* keys of a lane among which a probe is chosen */
 };
@@ -64,15 +65,12 @@ static usec_t next_probe_at(const struct consumer *c) {
 }
 
 uint64_t probes_due(const struct consumer *c) {
-    struct dispatcher *d = c->queue->dispatcher;
-    struct heap_node *timer = &c->queue->health.timer;
     usec_t due = next_probe_at(c);
     if (MUTATED(outlier_never_probed))
         return 0;
-    if (due <= d->now)
-        return MAX(c->health.probes_held, 1);
-    if (!timer->place || timer->key > due)
-        heap_put(&d->timers, timer, due);
+    if (due <= c->queue->dispatcher->now)
+        return MAX(c->health.probes_held * BATCH_GROWTH, 1);
+    health_wake_at(c->queue, due);
     return 0;
 }
 
@@ -89,6 +87,8 @@ void probes_delivered(struct consumer *c, const struct range *r) {
     struct failure_row *row = &c->health.row;
     usec_t now = c->queue->dispatcher->now;
     c->health.delivered_at = now;
+    if (c->health.state == IS_HEALTHY)
+        health_end_wait(c->queue);
     if (c->health.state == IS_DEMOTED) {
         struct ready_level *level = level_of(c->queue, r);
         level->tried_below = MAX(level->tried_below, r->end);

@@ -6,7 +6,7 @@
  * - A demoted consumer gets a new message whenever it holds none.
  * - An excused consumer gets one message at a time, at pauses that double. New messages need no pause as long
  *   as the jobs may be at fault, or a run of bad jobs would hold up the good ones behind it. If it holds its
- *   probes for long without failing, it gets as many again: its program may need a batch.
+ *   probes for long without failing, it gets several more: its program may need a batch.
  * - A message that has failed at another consumer goes to an excused one that holds nothing. That may be the
  *   only consumer which wants the message, as when consumers filter.
  *

@@ -18,6 +18,8 @@ struct failure_row {      /* all zero after an ack */
     usec_t unusual_since; /* .. since this time */
     bool is_own_fault;    /* a colleague has acked a message of the row */
     uint32_t lead;        /* in failures, over the colleague that fails most slowly */
+    uint32_t trusted;     /* failures that have counted beside a stuck colleague */
+    bool holds_rejects;   /* it has excused rejects that a later ack would overtake */
     usec_t failed_at;
     usec_t slowest_us; /* the longest time from a delivery to the next failure */
     uint32_t pauses;   /* between probes */
@@ -41,12 +43,16 @@ struct consumer_health {
 struct queue_health {
     struct consumer *unwell; /* those that are neither healthy nor untried */
     int healthy_count, excused_count, failers_count;
-    struct ranges excused; /* their last failure has not counted. value.a: the seat of that consumer */
-    uint32_t usual_row;    /* the longest recent row that an ack has ended, in 1/256 */
+    /* Their last failure has not counted. value.a: the seat of that consumer; b: see
+     * failure_row.holds_rejects */
+    struct ranges excused;
+    uint32_t usual_row;     /* the mean number of failures before an ack, in 1/256 */
+    usec_t stuck_since;     /* messages wait, and no healthy consumer has taken or acked one; 0: not so */
+    bool healthy_are_stuck; /* that has lasted long */
     usec_t acked_at;
     uint32_t false_starts;  /* consumers that have failed and gone without any ack, */
     usec_t false_start_at;  /* the last one at this time */
-    struct heap_node timer; /* the next probe is due */
+    struct heap_node timer; /* see health_wake_at */
     uint64_t probe_from;    /* the next probe that is not new has at least this offset, if possible */
     uint64_t waiting_below; /* new messages below this offset wait for a better consumer's credit, */
     usec_t waiting_until;   /* but only until this time */

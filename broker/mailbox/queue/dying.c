@@ -12,7 +12,8 @@ void dead_letters_start(struct queue *q, const struct range *r, enum dead_letter
         drops_note_dying(q, r);
     else
         drops_note(q, r, reason == DEAD_LETTER_REJECTED ? DROPPED_REJECTED : DROPPED_EXHAUSTED);
-    messages_move(q, r, MESSAGE_ACKING, NULL);
+    bool has_returned = state_of(r) == MESSAGE_READY || state_of(r) == MESSAGE_REQUEUEING;
+    messages_move(q, r, has_returned ? MESSAGE_DROPPING : MESSAGE_ACKING, NULL);
     struct turn_list *list = wanted ? &d->dying : &d->settles;
     turn_add(list, q, r, wanted ? (uint8_t)reason : SETTLED_DROPPED, 0);
     wait_settle(d, &list->waiters, reply_to, SETTLE_DONE);

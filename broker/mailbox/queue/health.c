@@ -9,7 +9,11 @@
 enum {
     ROW_MIN = 3,
     USUAL_UNIT = 256,
-    USUAL_FADING = 64, /* each ack forgets this part */
+    USUAL_FADING = 32, /* the weight of one row in the mean */
+    USUAL_FACTOR = 6,  /* by chance, about one row in 500 is longer */
+    STUCK_US = 5000000,
+    TRUSTED_FAILURES_MAX = 16,
+    FAULT_KEPT_US = 30000000, /* after the last ack, so that a healthy worker can restart */
     AHEAD_LEAD = 8,
     LEAD_MAX = 2 * AHEAD_LEAD,
     TOLERATED_PACE = 3, /* so many failures for each one of the slowest consumer build no lead */
@@ -25,6 +29,9 @@ static enum health_state state_by_facts(const struct consumer *c) {
     bool beside_healthy = c->queue->health.healthy_count > (h->state == IS_HEALTHY);
     if (c->role.passive)
         return IS_UNTRIED;
+    bool is_unproven = c->queue->health.healthy_are_stuck && !h->row.is_own_fault && h->row.length;
+    if (h->row.is_unusual && beside_healthy && is_unproven)
+        return h->row.trusted < TRUSTED_FAILURES_MAX ? IS_FAILING : IS_AHEAD;
     if (h->row.is_unusual && beside_healthy)
         return IS_OUTLIER;
     if (h->lease_ran_out)
@@ -82,7 +89,8 @@ static void level_leads(struct queue *q) {
         least = MIN(least, c->health.row.lead);
         are_all_at_fault &= c->health.row.is_own_fault;
     }
-    if (!least)
+    bool keeps_faults = are_all_at_fault && q->dispatcher->now - q->health.acked_at < FAULT_KEPT_US;
+    if (!least || keeps_faults)
         return;
     for (struct consumer *c = q->health.unwell; c; c = c->health.next) {
         struct failure_row *row = &c->health.row;
@@ -121,7 +129,8 @@ static uint32_t recent_false_starts(const struct queue *q) {
 
 /* A newcomer stands for its predecessors only while they keep failing. It may just have had no job yet. */
 uint32_t health_failures_shown(const struct consumer *c) {
-    if (c->health.state != IS_OUTLIER)
+    bool is_out_of_turn = c->health.state == IS_AHEAD && c->queue->health.healthy_count;
+    if (c->health.state != IS_OUTLIER && !is_out_of_turn)
         return 0;
     return c->health.row.length ? c->health.row.length : recent_false_starts(c->queue);
 }
@@ -132,6 +141,38 @@ bool health_must_ask_all(const struct queue *q) {
         if (health_is_hung(c))
             return true;
     return false;
+}
+
+/* ---- dispatch ---- */
+
+void health_wake_at(struct queue *q, usec_t time) {
+    if (!q->health.timer.place || q->health.timer.key > time)
+        heap_put(&q->dispatcher->timers, &q->health.timer, time);
+}
+
+void health_end_wait(struct queue *q) {
+    q->health.stuck_since = 0;
+    if (!q->health.healthy_are_stuck)
+        return;
+    q->health.healthy_are_stuck = false;
+    update_unwell(q);
+}
+
+void health_review_wait(struct queue *q, bool messages_wait) {
+    struct queue_health *all = &q->health;
+    usec_t now = q->dispatcher->now;
+    bool is_concerned = messages_wait && all->excused_count && all->healthy_count && !queue_is_exclusive(q);
+    if (!is_concerned || all->healthy_are_stuck)
+        return;
+    if (!all->stuck_since)
+        all->stuck_since = now;
+    if (now < all->stuck_since + STUCK_US) {
+        health_wake_at(q, all->stuck_since + STUCK_US);
+        return;
+    }
+    all->healthy_are_stuck = true;
+    update_unwell(q);
+    health_wake_at(q, now + 1);
 }
 
 /* ---- leases ---- */
@@ -175,7 +216,7 @@ void health_settled(struct consumer *c, const struct mailbox_settlement *item) {
 
 /* Where many jobs fail anywhere, long rows are no sign of a broken consumer. */
 static uint32_t row_limit(const struct queue *q) {
-    return ROW_MIN + 2 * q->health.usual_row / USUAL_UNIT;
+    return ROW_MIN + USUAL_FACTOR * q->health.usual_row / USUAL_UNIT;
 }
 
 static void begin_failing(struct consumer *c, uint32_t lead) {
@@ -199,7 +240,7 @@ static void end_row(struct consumer *c) {
     const struct failure_row row = c->health.row;
     uint32_t length = MIN(MIN(row.length, row_limit(c->queue)), UINT16_MAX);
     if (!row.is_own_fault)
-        all->usual_row = MAX(all->usual_row, length * USUAL_UNIT);
+        all->usual_row += length * USUAL_UNIT / USUAL_FADING;
     c->health.row = (struct failure_row){0};
     c->health.offered_credit |= !c->role.passive;
     update(c);
@@ -212,14 +253,16 @@ void health_acked(struct consumer *c, const struct range *r) {
     c->health.has_acked = true;
     if (c->health.row.length || c->health.row.is_unusual)
         end_row(c);
-    if (!q->health.excused.total || c->health.state != IS_HEALTHY)
+    if (c->health.state != IS_HEALTHY)
         return;
-    const struct range *excused = ranges_from(&q->health.excused, r->first);
+    const struct range *excused = q->health.excused.total ? ranges_from(&q->health.excused, r->first) : NULL;
     if (excused && excused->first < r->end)
         blame(q, excused->value.a);
+    health_end_wait(q);
 }
 
-/* A program also releases what it has prefetched: when it closes, or after it has done one job. */
+/* A program also releases what it has prefetched: when it closes, or after it has done one job. But that
+ * happens to one message only a few times. */
 bool health_released(const struct lease *l, const struct range *r) {
     struct consumer_health *h = &l->consumer->health;
     if (l->fetched || l->consumer->role.only_moves)
@@ -227,19 +270,22 @@ bool health_released(const struct lease *l, const struct range *r) {
     bool is_again = l->number && r->first < h->released_end;
     bool has_acked_meanwhile = h->acked_at > l->since;
     h->released_end = MAX(h->released_end, r->end);
-    return (is_again || l->marks.is_probe) && !has_acked_meanwhile;
+    bool may_be_prefetch = has_acked_meanwhile && l->number < ROW_MIN;
+    return (is_again || l->marks.is_probe) && !may_be_prefetch;
 }
 
 /* A consumer that may have used all attempts of a message by itself needs only half a row. */
-void health_nacks_last_attempt(struct consumer *c, uint32_t earlier_attempts) {
+bool health_nacks_last_attempt(struct consumer *c, uint32_t earlier_attempts) {
     const struct queue *q = c->queue;
     uint64_t earlier_failures = c->health.row.length;
     bool has_healthy_colleague = c->health.state == IS_HEALTHY && q->health.healthy_count > 1;
     bool may_have_used_all = earlier_attempts && earlier_failures >= earlier_attempts;
-    if (!has_healthy_colleague || !may_have_used_all || MUTATED(outlier_served))
-        return;
-    if (2 * (earlier_failures + 1) >= row_limit(q))
+    bool is_half_a_row = 2 * (earlier_failures + 1) >= row_limit(q);
+    if (has_healthy_colleague && may_have_used_all && is_half_a_row && !MUTATED(outlier_served))
         begin_failing(c, 0);
+    /* The message can wait for the stuck colleague, unless its key waits too. */
+    bool is_trusted = c->health.state == IS_FAILING && q->health.healthy_count;
+    return is_trusted && earlier_attempts && !ledger_by_key(q->dispatcher->ledger);
 }
 
 /* So many further failures can make the consumer excused. */
@@ -249,6 +295,8 @@ static uint64_t failures_until_excused(const struct consumer *c) {
         return UINT32_MAX;
     if (!row->is_unusual)
         return MAX(saturating_sub(row_limit(c->queue), row->length), 1);
+    if (c->queue->health.healthy_count)
+        return MAX(saturating_sub(TRUSTED_FAILURES_MAX, row->trusted), 1);
     return row->lead < AHEAD_LEAD ? AHEAD_LEAD - row->lead : UINT32_MAX;
 }
 
@@ -258,7 +306,8 @@ bool health_excuses(const struct lease *l, struct range *r) {
     bool runs_once = q->dispatcher->ledger->settings.max_deliveries == 1;
     if (runs_once || MUTATED(outlier_not_excused))
         return false;
-    if (l->marks.is_probe || c->health.state == IS_OUTLIER)
+    bool is_ahead_of_healthy = c->health.state == IS_AHEAD && q->health.healthy_count;
+    if (l->marks.is_probe || c->health.state == IS_OUTLIER || is_ahead_of_healthy)
         return true;
     if (c->health.state == IS_AHEAD) /* only once, or a batch of bad messages would go back and forth */
         return !note_at(&q->health.excused, r);
@@ -266,8 +315,10 @@ bool health_excuses(const struct lease *l, struct range *r) {
     return false;
 }
 
-void health_note_excused(const struct consumer *c, const struct range *r) {
-    ranges_set(&c->queue->health.excused, r->first, r->end, (struct range_value){c->seat.number, 0, 0});
+void health_note_excused(struct consumer *c, const struct range *r, bool holds_reject) {
+    const struct range_value note = {c->seat.number, holds_reject, 0};
+    ranges_set(&c->queue->health.excused, r->first, r->end, note);
+    c->health.row.holds_rejects |= holds_reject;
 }
 
 static void gain_lead(struct consumer *c) {
@@ -286,6 +337,8 @@ void health_failed(struct consumer *c, uint64_t messages) {
     row->failed_at = c->queue->dispatcher->now;
     if (c->health.delivered_at)
         row->slowest_us = MAX(row->slowest_us, row->failed_at - c->health.delivered_at);
+    if (c->health.state == IS_FAILING && c->queue->health.healthy_count)
+        row->trusted += (uint32_t)MIN(messages, TRUSTED_FAILURES_MAX);
     if (row->is_unusual) {
         for (uint64_t i = 0; i < MIN(messages, LEAD_MAX); i++)
             gain_lead(c);

@@ -12,6 +12,10 @@
  *   ahead     failing like all others, but much faster. The slower ones may just have met bad jobs, and be
  *             at work on good ones, while this one would use up the attempts of the whole backlog
  *
+ * A healthy consumer in a long job proves nothing, and takes no message. So when messages have waited for
+ * such colleagues for some seconds, a consumer whose fault is not proven is no outlier: it is failing for a
+ * few messages, and then ahead.
+ *
  * An excused failure costs the message no attempt, and starts no back-off. Some consumer is always not
  * excused, so a message that fails everywhere still ends.
  *
@@ -73,6 +77,12 @@ uint32_t health_failures_shown(const struct consumer *c);
 /* Whether READY for any consumer could miss the consumers that come first. */
 bool health_must_ask_all(const struct queue *q);
 
+/* ---- dispatch ---- */
+
+void health_review_wait(struct queue *q, bool messages_wait); /* after a dispatch; they wait for credit */
+void health_end_wait(struct queue *q);                        /* a healthy consumer takes a message */
+void health_wake_at(struct queue *q, usec_t time);            /* for a dispatch */
+
 /* ---- a consumer comes and goes ---- */
 
 /* `known`: the gateway has attached this connection before, so the gateway's view counts. */
@@ -94,12 +104,12 @@ void health_acked(struct consumer *c, const struct range *r);
 /* The program releases these messages of the lease. True: it refuses to do them, which is a failure. */
 bool health_released(const struct lease *l, const struct range *r);
 /* The consumer nacks the last attempt of a message. That may make it an outlier before its row is complete.
- */
-void health_nacks_last_attempt(struct consumer *c, uint32_t earlier_attempts);
+ True: the nack is excused although the consumer is not. */
+bool health_nacks_last_attempt(struct consumer *c, uint32_t earlier_attempts);
 /* Whether a failure of these messages of the lease is excused. Shortens the range to those with this result.
  */
 bool health_excuses(const struct lease *l, struct range *r);
-void health_note_excused(const struct consumer *c, const struct range *r);
+void health_note_excused(struct consumer *c, const struct range *r, bool holds_reject);
 void health_failed(struct consumer *c, uint64_t messages);
 
 #endif

@@ -41,6 +41,9 @@ enum failure_kind {
 /* r: messages in the same state. due: the log time of the next delivery, if the program has named one. */
 void attempts_fail(struct queue *q, struct range r, enum failure_kind kind, int64_t due,
                    const struct reply_to *reply_to);
+/* Before an ack of this lease. Where order is promised, the excused rejects of the consumer's prefetch stand
+ * after all: the consumer works, and has overtaken those messages. */
+void attempts_confirm_rejects(const struct lease *acked);
 
 /* ---- consumer.c ---- */
 struct consumer *consumer_find(const struct queue *q, const struct consumer_id *id);

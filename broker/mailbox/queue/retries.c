@@ -69,17 +69,30 @@ void retries_charge(const struct lease *l) {
     c->settled_at = now;
     if (l->marks.is_probe)
         return;
+    retries->charged_at = now;
     retries->debt_us += l->marks.is_retry ? took : -took;
     retries->debt_us = MAX(retries->debt_us, -SAVED_US_MAX);
 }
 
+/* A long first delivery is charged only at its end, but its time pays the debt already. */
+static bool is_in_debt(struct queue *q) {
+    usec_t paid_at = q->retries.charged_at + q->retries.debt_us;
+    if (q->retries.debt_us <= 0)
+        return false;
+    if (q->counts[MESSAGE_DELIVERED] == q->retries.held)
+        return true;
+    if (paid_at > q->dispatcher->now)
+        health_wake_at(q, paid_at);
+    return paid_at > q->dispatcher->now;
+}
+
 /* So many retries may go, if first deliveries get the rest of the next consumer's credit. */
-static uint64_t room_for_retries(const struct queue *q) {
+static uint64_t room_for_retries(struct queue *q) {
     struct heap_node *next = heap_first(&q->eligible);
     const struct consumer *c = next ? OWNER_OF(next, struct consumer, turn) : NULL;
     if (!c || health_rule(c)->in_turn != GETS_ALL)
         return 0;
-    if (q->retries.debt_us > 0 || MUTATED(retries_go_last))
+    if (is_in_debt(q) || MUTATED(retries_go_last))
         return 0;
     uint64_t places = q->counts[MESSAGE_DELIVERED] + c->credit;
     return saturating_sub((places + 1) / 2, q->retries.held);

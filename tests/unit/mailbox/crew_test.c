@@ -154,7 +154,96 @@ Test(crew, a_busy_colleague_does_not_slow_the_way_through_bad_jobs) {
     }
 }
 
+Test(crew, a_colleague_in_a_long_job_holds_up_no_key_behind_rejects) {
+    const struct mailbox_settings keyed[] = {
+        {.ordered_keys = true}, {.key_limit = 4}, {.dispatch = DISPATCH_KEY}};
+    for (size_t mode = 0; mode < COUNT(keyed); mode++) {
+        struct crew *c = crew_with(keyed[mode], 0);
+        HIRE(c, 0);
+        crew_publish(c, 1, NO_KEY, JOB(NACKS, 100000));
+        HIRE(c, 0);
+        crew_publish(c, 10, 1, JOB(REJECTS, 0));
+        crew_publish(c, 20, 1, JOB(ACKS, 0));
+        cr_expect(crew_finishes(c, 7 * USEC_S), "mode %zu", mode);
+        crew_close(c);
+    }
+}
+
+Test(crew, a_broken_worker_beside_a_slow_one_gives_up_few_jobs_and_none_by_nacks) {
+    for (enum deed deed = NACKS; deed <= REJECTS; deed++) {
+        struct crew *c = crew_with(modes[0], 3);
+        HIRE(c, .threads = 50, .fault = JOB(deed, 0));
+        HIRE(c, 0);
+        crew_publish(c, 200, 0, JOB(ACKS, 8000));
+        crew_work(c, 30 * USEC_S);
+        cr_expect(le(u64, given_up(c), deed == NACKS ? 0 : 19));
+        crew_close(c);
+    }
+}
+
+Test(crew, rejects_stand_if_their_worker_overtakes_them) {
+    for (enum dispatch mode = DISPATCH_KEY; mode <= DISPATCH_EXCLUSIVE; mode++) {
+        struct crew *c = crew_with((struct mailbox_settings){.dispatch = mode}, 0);
+        HIRE(c, .prefetch = 20);
+        crew_publish(c, 6, 1, JOB(REJECTS, 20));
+        crew_publish(c, 9, 1, JOB(ACKS, 20));
+        const struct worker *other = HIRE(c, .prefetch = 20);
+        crew_work(c, USEC_S);
+        cr_expect(eq(u64, given_up(c), 6));
+        cr_expect(eq(uint, other->failed, 0));
+        crew_close(c);
+    }
+}
+
+Test(crew, an_outage_hides_no_worker_that_breaks_later) {
+    struct crew *c = crew_with(modes[0], 0);
+    for (int i = 0; i < 3; i++)
+        HIRE(c, .threads = 10, .fault = JOB(NACKS, 0));
+    crew_publish(c, 30, 0, JOB(ACKS, 10));
+    crew_work(c, 2 * USEC_S);
+    for (int i = 0; i < 3; i++)
+        c->workers[i].fault.deed = ACKS;
+    cr_assert(crew_finishes(c, 5 * USEC_S));
+    HIRE(c, .threads = 50, .fault = JOB(REJECTS, 0));
+    crew_publish(c, 200, 0, JOB(ACKS, 100));
+    crew_work(c, 2 * USEC_S);
+    cr_expect(le(u64, given_up(c), 6));
+    crew_close(c);
+}
+
+Test(crew, a_proven_outlier_stays_one_while_its_only_colleague_restarts) {
+    struct crew *c = crew_with(modes[0], 3);
+    HIRE(c, .threads = 10, .fault = JOB(NACKS, 0));
+    struct worker *healthy = HIRE(c, .threads = 4);
+    crew_publish(c, 100, 0, JOB(ACKS, 200));
+    crew_work(c, USEC_S);
+    crew_kill(c, healthy);
+    healthy->starts_at += 3 * USEC_S;
+    cr_expect(crew_finishes(c, 10 * USEC_S));
+    crew_close(c);
+}
+
 /* ---- bad jobs ---- */
+
+Test(crew, the_jobs_of_one_key_keep_their_share_beside_slow_retries) {
+    struct crew *c = crew_with((struct mailbox_settings){.ordered_keys = true}, 0);
+    HIRE(c, .threads = 4, .prefetch = 8);
+    crew_publish(c, 1, 0, JOB(ACKS, 0)); /* it has the key of the later good jobs */
+    crew_publish(c, 60, 0, JOB(NACKS, 2000));
+    crew_work(c, 40 * USEC_S);
+    crew_publish(c, 100, 1, JOB(ACKS, 0));
+    cr_expect(crew_finishes(c, 20 * USEC_S), "%u done", c->good_done);
+    crew_close(c);
+}
+
+Test(crew, slowly_released_jobs_in_a_prefetch_let_others_run) {
+    struct crew *c = crew_with(modes[0], 0);
+    HIRE(c, .prefetch = 10);
+    crew_publish(c, 9, 0, JOB(RELEASES, 300));
+    crew_publish(c, 200, 0, JOB(ACKS, 10));
+    cr_expect(crew_finishes(c, 20 * USEC_S), "%u done", c->good_done);
+    crew_close(c);
+}
 
 Test(crew, slow_retries_get_about_half_of_the_time) {
     const struct worker plans[] = {{.threads = 4}, {.threads = 4, .prefetch = 12}, {.prefetch = 5}, {0}};
