@@ -49,7 +49,10 @@ def record(node):
 def in_present_form(recorded, version):
     """Release 0.3.0 kept an empty virtual host as an exchange, and exported a policy's target without a list.
     Releases up to 0.7.0 exported a policy's own limits without one. They had notes about isolation and about dropped
-    jobs, which no longer hold."""
+    jobs, which no longer hold. Nor does the note of 0.8.0 that poison messages stop a key with a limit above 1."""
+    for mailbox in recorded['mailboxes'].values():
+        if mailbox.get('key_limit', 0) > 1:
+            mailbox.get('setting_notes', {}).pop('key_limit', None)
     if frozen.VERSIONS.index(version) > frozen.VERSIONS.index('0.7.0'):
         return recorded
     replies = recorded['replies']
@@ -67,8 +70,6 @@ def in_present_form(recorded, version):
     for mailbox in recorded['mailboxes'].values():
         notes = mailbox.get('setting_notes', {})
         notes.pop('isolate_retries_ms', None)
-        if mailbox.get('key_limit', 0) > 1:  # poison messages no longer stop such a key
-            notes.pop('key_limit', None)
         if not mailbox.get('limit_ready'):
             notes.pop('max_deliveries', None)
     return json.loads(json.dumps(recorded).replace(*REWORDED_NOTE))
