@@ -17,7 +17,7 @@ struct key_extra {           /* what only some keys need */
     struct ranges returned;  /* they wait again, after they had left the key's queue */
     struct key *prev, *next; /* with a limit: in keys.stalled. Otherwise: the keys of the owner */
     int64_t stalled_since;   /* log time; 0: it is not stalled */
-    int64_t spared_at;       /* log time at which it last got a spare place */
+    int64_t pause_began;     /* log time from which it waits for its next spare place */
     uint32_t spare;          /* so many of its returning messages take no place */
     uint32_t retry_after;    /* so many more first deliveries may pass its retries */
     bool

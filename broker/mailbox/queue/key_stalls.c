@@ -5,10 +5,13 @@
  * A key is stalled from when all its places wait for retries, or have failed several times, while more of its
  * messages wait. That lasts until one of its jobs is acked, or none waits. A dead letter does not end it.
  *
- * Poison jobs look like an outage until another job of their key succeeds. So a stalled key gets a spare
- * place now and then, ever more rarely. After a success, its failing jobs take no places. While a key has a
- * free place, its other jobs pass the retries that have backed off; with spare places, they pass all retries,
- * as do the messages without a key. A limit of 1 promises order, and has no spare places.
+ * Poison jobs look like an outage until another job of their key succeeds. So a key whose jobs only fail gets
+ * a spare place now and then, ever more rarely. A needless spare place costs less than a false alarm, so one
+ * failure for each place is enough for it.
+ *
+ * After a success, the failing jobs of such a key take no places. While a key has a free place, its other
+ * jobs pass the retries that have backed off; with spare places, they pass all retries, as do the messages
+ * without a key. A limit of 1 promises order, and has no spare places.
  */
 #include <utlist.h>
 
@@ -38,6 +41,8 @@ static void set_stalled(struct queue *q, struct key *k, bool stalled) {
     if (stalled == was_stalled)
         return;
     key_extra(k)->stalled_since = stalled ? MAX(log_time(q->dispatcher), 1) : 0;
+    if (stalled && !k->extra->failures)
+        k->extra->pause_began = k->extra->stalled_since;
     if (stalled) {
         DL_APPEND2(q->keys.stalled, k, extra->prev, extra->next);
         q->keys.stalled_count++;
@@ -47,8 +52,12 @@ static void set_stalled(struct queue *q, struct key *k, bool stalled) {
     }
 }
 
+static uint64_t places_of(const struct queue *q, const struct key *k) {
+    return (uint64_t)q->keys.limit + (k->extra ? k->extra->spare : 0);
+}
+
 static bool are_all_places_failing(const struct queue *q, const struct key *k) {
-    uint64_t places = (uint64_t)q->keys.limit + (k->extra ? k->extra->spare : 0);
+    uint64_t places = places_of(q, k);
     return k->delayed >= places || (k->extra && k->extra->failures >= STALL_FAILURES * places);
 }
 
@@ -64,7 +73,7 @@ static bool may_pass_retries(const struct queue *q, const struct key *k) {
     enum lane lane = retries_lane(q, &retry);
     if (!k->hash)
         return lane != LANE_FIRST;
-    bool has_free_place = has_spares(q) && begun_jobs(k) < (uint64_t)q->keys.limit + x->spare;
+    bool has_free_place = has_spares(q) && begun_jobs(k) < places_of(q, k);
     return has_free_place && (x->spare || lane == LANE_BACKED_OFF);
 }
 
@@ -96,11 +105,36 @@ void key_delivered(struct key *k, uint32_t messages) {
             x->passes_retries ? (uint32_t)saturating_sub(x->retry_after, messages) : FIRSTS_PER_RETRY;
 }
 
+static void add_failures(struct key_extra *x, uint32_t failures) {
+    x->failures = (uint32_t)MIN((uint64_t)x->failures + failures, UINT32_MAX);
+}
+
+static bool is_spare_due(const struct queue *q, const struct key *k) {
+    const struct key_extra *x = k->extra;
+    int64_t now = log_time(q->dispatcher);
+    usec_t stalled_for = x->stalled_since ? now - x->stalled_since : 0;
+    if (!has_spares(q) || MUTATED(poison_blocks_key))
+        return false;
+    return now - x->pause_began >= MAX(SPARE_PAUSE_MIN_US, stalled_for / SPARE_PAUSE_PART);
+}
+
+static void add_spare(const struct queue *q, struct key_extra *x) {
+    x->pause_began = log_time(q->dispatcher);
+    x->spare += MUTATED(outage_tries_all) ? UINT16_MAX : 1;
+    if (x->failures) /* the new place must not put off the stall, and with it the alarm */
+        add_failures(x, STALL_FAILURES);
+}
+
 void key_failed(const struct queue *q, struct key *k, uint32_t messages) {
     if (!has_spares(q) || !k->hash)
         return;
     struct key_extra *x = key_extra(k);
-    x->failures = (uint32_t)MIN((uint64_t)x->failures + messages, UINT32_MAX);
+    if (!x->failures && !x->stalled_since)
+        x->pause_began = log_time(q->dispatcher);
+    add_failures(x, messages);
+    bool has_untried_jobs = k->waiting > x->returned.total;
+    if (has_untried_jobs && x->failures >= places_of(q, k) && is_spare_due(q, k))
+        add_spare(q, x);
 }
 
 void key_ended(struct queue *q, struct key *k, uint32_t messages, bool is_success) {
@@ -118,23 +152,13 @@ void key_ended(struct queue *q, struct key *k, uint32_t messages, bool is_succes
     set_stalled(q, k, false);
 }
 
-static bool is_spare_due(const struct queue *q, const struct key *k) {
-    const struct key_extra *x = k->extra;
-    int64_t now = log_time(q->dispatcher);
-    usec_t pause = MAX(SPARE_PAUSE_MIN_US, (now - x->stalled_since) / SPARE_PAUSE_PART);
-    if (!has_spares(q) || MUTATED(poison_blocks_key))
-        return false;
-    return now - MAX(x->stalled_since, x->spared_at) >= pause && are_all_places_failing(q, k);
-}
-
+/* For the keys that have no failures now, because all their places wait. */
 void on_stalls_timer(struct queue *q) {
     struct key *k, *next;
     DL_FOREACH_SAFE2(q->keys.stalled, k, next, extra->next) {
-        if (!is_spare_due(q, k))
+        if (k->delayed < places_of(q, k) || !is_spare_due(q, k))
             continue;
-        k->extra->spared_at = log_time(q->dispatcher);
-        k->extra->spare += MUTATED(outage_tries_all) ? UINT16_MAX : 1;
-        k->extra->failures = 0;
+        add_spare(q, k->extra);
         key_update(q, k);
         q->dirty = true;
     }
