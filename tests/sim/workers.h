@@ -58,6 +58,8 @@ struct task { /* a job */
     usec_t since;     /* its receipt, or the end of the last bad job that an order has put before it */
     bool is_stored, has_ended, met_hung_worker;
     bool lacked_healthy_worker; /* at the start or the end of its last delivery */
+    bool was_alone_in_crash;    /* its worker held only this job of its partition, and ran one of another */
+    unsigned bad_holders;       /* the bad workers that have got it, a bit each */
     unsigned runs;              /* at workers that were healthy */
     unsigned idle_runs;         /* at any worker, since the last ack of any job */
     usec_t failed_at;           /* when a healthy worker last failed it; 0: it was delivered since */
@@ -104,6 +106,7 @@ struct workers {
     usec_t slow_time;     /* of a job that fails slowly */
     usec_t first_ack_at;
     unsigned longest_row; /* of failures at a healthy worker that an ack has ended */
+    bool had_long_row;    /* a healthy worker has counted as failing */
     usec_t outage_began, outage_ends;
     struct {
         struct session session;
@@ -143,6 +146,7 @@ void workers_allow_giving_up(struct sim *s);       /* and those of the bad jobs,
 bool workers_check_times(struct sim *s);
 void workers_check_delivery(struct sim *s, struct worker *w, struct task *t, uint32_t attempt);
 void workers_check_run(struct sim *s, struct worker *w, struct task *t, enum settle_kind result);
+void workers_check_crash(const struct worker *w, const struct task *cause);
 void workers_check_nacked(struct sim *s, const struct task_run *run); /* the leader has confirmed the nack */
 void workers_check_refused(struct sim *s, const struct task *t);      /* as full */
 void workers_check_given_up(struct sim *s, struct task *t);

@@ -112,6 +112,12 @@ static void allow_ack_timeout(struct sim *s, struct task *held) {
     held->met_hung_worker = true;
 }
 
+/* Each retry may go to a failing worker first. */
+static void allow_crash(struct task *t) {
+    if (t->allowance != USEC_NEVER)
+        t->allowance += CRASH_US;
+}
+
 static bool check_task_time(struct sim *s, struct task *t) {
     if (t->has_ended || t->allowance == USEC_NEVER)
         return false;
@@ -146,7 +152,7 @@ bool workers_check_times(struct sim *s) {
 static unsigned failures_unexcused(struct sim *s, const struct worker *w) {
     unsigned failures = w->kind == WORKER_crashing ? (CRASHES_TO_FAIL + 1) * w->prefetch : FAILURES_TO_FAIL;
     failures += 2 * s->workers->longest_row;
-    if (s->workers->kinds_drawn)
+    if (s->workers->kinds_drawn || s->workers->had_long_row)
         failures += FAILURES_TO_LEAD;
     return failures * workers_settings(s)->partitions;
 }
@@ -173,14 +179,20 @@ static void count_probe(struct sim *s, struct worker *w) {
                       w->probes, (long long)((s->now - since) / USEC_MS));
 }
 
+/* Under exclusive dispatch, the first failures of two bad workers meet the same job. */
+static bool looks_like_poison(const struct sim *s, const struct task *t) {
+    bool met_two = __builtin_popcount(t->bad_holders) > 1;
+    return s->workers->mode == MODE_exclusive && met_two && worker_is_bad(t->last_holder);
+}
+
 void workers_check_given_up(struct sim *s, struct task *t) {
     struct worker *w = t->last_holder;
     bool was_open = !t->has_ended;
     sim_trace(s, "workers: job %d is given up", number_of(s, t));
     t->has_ended = true;
-    if (task_is_bad(t) || !was_open || t->lacked_healthy_worker)
+    if (task_is_bad(t) || !was_open || t->lacked_healthy_worker || t->was_alone_in_crash)
         return;
-    bool may_cost_jobs = w->kind == WORKER_rejecting || w->kind == WORKER_crashing;
+    bool may_cost_jobs = w->kind == WORKER_rejecting || w->kind == WORKER_crashing || looks_like_poison(s, t);
     bool may_take_last_attempt = w->kind == WORKER_nacking && s->workers->kinds_drawn & 1u << TASK_crashing;
     if ((may_cost_jobs || may_take_last_attempt) && w->tolerated) {
         w->tolerated--;
@@ -235,10 +247,15 @@ void workers_check_delivery(struct sim *s, struct worker *w, struct task *t, uin
         charge(s, t->last_holder);
     if (worker_is_bad(w) && w->kind == WORKER_hung)
         allow_ack_timeout(s, t);
+    bool is_new_retry_of_bad_task = task_is_bad(t) && t->last_holder && attempt > t->attempt;
+    if (worker_is_bad(w) && w->kind == WORKER_crashing && is_new_retry_of_bad_task)
+        allow_crash(t);
     count_probe(s, w);
     check_key_places(s, t);
     w->has_returned |= w->mended_at != 0;
     t->lacked_healthy_worker = !has_healthy_worker(s->workers);
+    t->was_alone_in_crash = false;
+    t->bad_holders |= worker_is_bad(w) ? 1u << (w - s->workers->all) : 0;
     t->last_holder = w;
     t->attempt = attempt;
     t->failed_at = 0;
@@ -249,6 +266,7 @@ static void count_row(struct workers *u, struct worker *w, enum settle_kind resu
     if (result == SETTLE_ACK)
         u->longest_row = MAX(u->longest_row, w->row);
     w->row = result == SETTLE_ACK ? 0 : w->row + 1;
+    u->had_long_row |= w->row >= FAILURES_TO_FAIL;
     for (struct worker *other = u->all; other < u->all + u->count; other++)
         other->tolerated =
             w->row < FAILURES_TO_FAIL ? 0 : MIN(other->tolerated + TOLERATED_PACE, FAILURES_TO_LEAD);
@@ -277,6 +295,20 @@ void workers_check_run(struct sim *s, struct worker *w, struct task *t, enum set
         u->first_ack_at = s->now;
     TASKS_FOREACH(s, other)
     other->idle_runs = 0;
+}
+
+/* A partition does not know what the worker held of the others. */
+void workers_check_crash(const struct worker *w, const struct task *cause) {
+    struct task *other = NULL;
+    unsigned others = 0;
+    for (const struct task_run *run = w->runs; run < w->runs + w->runs_count; run++) {
+        if (run->request || run->task->partition == cause->partition)
+            continue;
+        other = run->task;
+        others++;
+    }
+    if (others == 1) /* the theme has two partitions at most */
+        other->was_alone_in_crash = true;
 }
 
 void workers_check_nacked(struct sim *s, const struct task_run *run) {

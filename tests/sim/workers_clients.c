@@ -197,6 +197,7 @@ static void work(struct sim *s, struct worker *w) {
         enum settle_kind result = result_of(s, w, run->task);
         workers_check_run(s, w, run->task, result);
         if (is_fatal(w, run->task)) {
+            workers_check_crash(w, run->task);
             crash(s, w);
             return;
         }
