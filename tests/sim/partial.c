@@ -24,13 +24,16 @@ void partial_disk_stall(struct sim *s) {
             s->processes[i].stalled_until = MAX(s->processes[i].stalled_until, until);
 }
 
-void partial_reads_hang(struct sim *s) {
-    int node = some_node(s);
-    usec_t until = some_end(s);
-    sim_count(s, FAULT_reads_hang);
+void partial_hang_reads_of(struct sim *s, int node, usec_t until) {
     sim_trace(s, "the reads of %s hang until %lld ms", s->nodes[node].name, (long long)(until / USEC_MS));
     for (int i = 0; i < s->shards_per_node; i++)
         sim_shard(s, node, i)->reads_hang_until = MAX(sim_shard(s, node, i)->reads_hang_until, until);
+}
+
+void partial_reads_hang(struct sim *s) {
+    int node = some_node(s);
+    sim_count(s, FAULT_reads_hang);
+    partial_hang_reads_of(s, node, some_end(s));
 }
 
 static void on_path_healed(struct sim *s, struct event *e) {

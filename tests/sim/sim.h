@@ -580,6 +580,7 @@ bool faults_settled(struct sim *s, char *reason, size_t size); /* all nodes and 
 /* ---- partial.c, lasting.c, sick.c, catch_up.c, set_back.c: more faults ---- */
 void partial_disk_stall(struct sim *s);
 void partial_reads_hang(struct sim *s);
+void partial_hang_reads_of(struct sim *s, int node, usec_t until);
 void partial_slow_path(struct sim *s);
 void partial_memory_full(struct sim *s);
 void partial_fill_memory(struct process *p);

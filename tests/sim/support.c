@@ -8,9 +8,11 @@
 #include "base/check.h"
 #include "base/xalloc.h"
 #include "check.h"
+#include "shard/process.h"
 #include "sites.h"
 
 enum { SEEDS_OF_10000 = 1200, TICK_US = 10000, CREATE_US = 50000, LATE_US_MAX = 4000000 };
+enum { SLOW_PEEK_SEEDS = 16 }; /* one of so many */
 enum { SITES_WORK_US = 2000000, SITES_REST_US_MAX = 60000000, SITES_DELAY_US = 20000000 };
 
 #define LONG_US (86400 * USEC_S) /* longer than all suspensions of a seed */
@@ -158,6 +160,16 @@ static void on_tick(struct sim *s, struct event *e) {
     support_operator_tick(s);
 }
 
+static void slow_down_peeks(struct sim *s) {
+    sim_trace(s, "support: a slow peek follows each cancel");
+    s->support->peeks_slowly = true;
+    s->swarm.reads_cold = true; /* for the shards that start later */
+    for (int node = 0; node < s->nodes_count; node++)
+        for (int i = 0; i < s->shards_per_node; i++)
+            if (sim_shard(s, node, i)->shard)
+                sim_shard(s, node, i)->shard->shard.budget.cache_limit = 0;
+}
+
 /* With a generator of its own, so that other seeds do not change. */
 void support_start(struct sim *s) {
     struct rng rng = {s->seed ^ 0x737570706F7274u};
@@ -172,6 +184,8 @@ void support_start(struct sim *s) {
               m->partitions, durability_name(m->durability), dispatch_name(m->dispatch),
               settings_key_places(m), (unsigned long long)m->max_messages, (long long)m->ttl,
               (long long)m->retain_time);
+    if (forced && !s->sites && s->seed % SLOW_PEEK_SEEDS == SLOW_PEEK_SEEDS - 1)
+        slow_down_peeks(s);
     support_clients_start(s);
     support_operator_start(s);
     sim_at(s, s->now, on_create);

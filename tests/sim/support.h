@@ -75,7 +75,8 @@ struct team {
 struct support {
     struct rng rng;
     struct mailbox_settings settings;
-    bool keeps_all; /* its retention outlasts the run */
+    bool keeps_all;    /* its retention outlasts the run */
+    bool peeks_slowly; /* a cancel is followed by a peek whose read hangs */
     unsigned delayed_of_10000;
     usec_t delay_max, publish_max;
     usec_t late_at;                    /* when TEAM_LATE is created */

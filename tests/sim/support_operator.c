@@ -9,6 +9,7 @@
 
 enum { PAUSE_US_MAX = 120000, RETRY_US = 50000, SILENCE_US = 3000000, PEEKED_MAX = 100, BODY_BYTES = 100 };
 enum { RECENT_ORDERS = 30, ECHOES_OF_10000 = 3000 };
+enum { HANG_US_MAX = 1500000, PROMOTION_US = 100000 };
 
 struct support_operator {
     struct session session;
@@ -84,6 +85,26 @@ static bool echoes(struct sim *s) {
     return true;
 }
 
+/* The schedule passes the cancelled job, and forgets the cancel, while the peek waits for the disk. */
+static void peek_at_cancelled(struct sim *s) {
+    struct support *u = s->support;
+    const struct order *cancelled = NULL;
+    ORDERS_EACH(u, m) {
+        if (!cancelled && m->removed_at == s->now && !m->placed_at)
+            cancelled = m;
+    }
+    if (!cancelled)
+        return;
+    usec_t passed_at = cancelled->stored_at + cancelled->delay + PROMOTION_US;
+    if (passed_at > s->now + HANG_US_MAX)
+        return;
+    for (int node = 0; node < s->nodes_count; node++)
+        partial_hang_reads_of(s, node, passed_at);
+    support_operator_begin(s, (struct errand){.kind = ERRAND_PEEK});
+    u->operator->partition = cancelled->partition;
+    send_copy(s);
+}
+
 static void on_failure(struct sim *s, const Mr__Response *m) {
     struct support *u = s->support;
     sim_trace(s, "support: the errand fails: %s %s", err_name((int)m->code), m->text);
@@ -125,6 +146,8 @@ static void on_frame(struct session *c, const struct frame *frame) {
     support_check_returns(s);
     u->errand.kind = ERRAND_NONE;
     o->next_at = s->now + (u->is_closing || o->call_offs ? 0 : sim_between(&u->rng, 0, PAUSE_US_MAX));
+    if (u->peeks_slowly && !u->is_closing)
+        peek_at_cancelled(s);
 }
 
 static void on_lost(struct session *c) {
@@ -168,6 +191,14 @@ static unsigned id_to_cancel(struct sim *s) {
     return next->id ? next->id : 1;
 }
 
+/* A peek reads the oldest batch of the schedule first. */
+static unsigned oldest_scheduled_id(const struct support *u) {
+    for (const struct order *m = u->orders; m < u->orders + u->orders_count; m++)
+        if (m->id && m->stored_at && !m->placed_at && !m->maybe_removed)
+            return m->id;
+    return 0;
+}
+
 static struct errand draw_rewind(struct sim *s) {
     struct support *u = s->support;
     struct errand e = {.kind = ERRAND_REWIND, .dry_run = sim_chance(&u->rng, 1000)};
@@ -192,6 +223,8 @@ static struct errand draw_errand(struct sim *s) {
     uint64_t dice = rng_below(&u->rng, 100);
     if (o->call_offs)
         return (struct errand){.kind = ERRAND_CANCEL, .id = o->call_offs--};
+    if (u->peeks_slowly && dice % 2 && oldest_scheduled_id(u))
+        return (struct errand){.kind = ERRAND_CANCEL, .id = oldest_scheduled_id(u)};
     if (dice < 5 && u->delayed_of_10000 > 5000)
         o->call_offs = SUPPORT_IDS; /* so that most of the schedule is cancelled */
     if (dice < 30)
