@@ -5,8 +5,9 @@
 #include "base/minmax.h"
 #include "gateway/core/consumers.h"
 
-/* Partitions get scarce credit in turn, so those whose jobs fail slowly would take nearly all of the consumer's
- * time. Therefore the partition that has last succeeded is first in line, for as long as failures have taken. */
+/* Partitions get scarce credit in turn, so those whose jobs fail slowly would take nearly all of the
+ * consumer's time. Therefore the partition that has last succeeded is first in line, for as long as failures
+ * have taken. */
 static void share_time(struct consumer *c, enum measured event, struct part *p, usec_t now) {
     enum { OWED_US_MAX = 10000000 };
     usec_t took = now - c->workload.since;
