@@ -193,6 +193,8 @@ void site_check_settled(struct sim *s, struct place *p, uint32_t generation, con
     if (v->acked.at && v->acked_number != item->delivery_number)
         VIOLATION(s, "fenced", p->message, "is settled by the deliveries %u and %u", v->acked_number,
                   item->delivery_number);
+    if (item->kind == SETTLE_REJECT) /* that of an outlier only returns the message */
+        return;
     v->acked = (struct moment){s->now, generation};
     v->acked_number = item->delivery_number;
 }
