@@ -193,7 +193,14 @@ class Disks(Shortage):
         self.await_warning('jobs', 'disk')
         self.assertGreater(self.letters('jobs') * SIZE, usable_mib * MIB * 0.6)
         self.assertEqual(self.letters('small'), 3)
-        until(lambda: all(small_disks.free(node) > usable_mib * MIB // 8 for node in self.cluster.nodes), 'a margin')
+
+        def has_margin():
+            """The last jobs may have used up the margin, and only the next shortage makes a new one."""
+            if all(small_disks.free(node) > usable_mib * MIB // 8 for node in self.cluster.nodes):
+                return True
+            self.fail_jobs('/', 'jobs', MIB // SIZE, SIZE)
+            return False
+        until(has_margin, 'a margin', timeout=2 * harness.PATIENCE)
 
     def test_an_aside_that_fills_the_disk_stops_no_publisher(self):
         self.start_on_disks(100)
