@@ -16,8 +16,9 @@
  * such colleagues for some seconds, a consumer whose fault is not proven is no outlier: it is failing for a
  * few messages, and then ahead.
  *
- * An excused failure costs the message no attempt, and starts no back-off. Some consumer is always not
- * excused, so a message that fails everywhere still ends.
+ * An excused failure costs the message no attempt, and starts no back-off. The failures of some
+ * consumer count, so a message that fails everywhere still ends. Only while all consumers are proven to be at
+ * fault does none count, for a short time after the last ack.
  *
  * A program that crashes returns as a new consumer. So after such false starts, newcomers begin as failing.
  *
